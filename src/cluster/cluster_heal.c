@@ -9,6 +9,7 @@
 #include "node/timing.h"
 #include "store/engine_install.h"
 #include "store/tier_damage.h"
+#include "wire/version.h"
 
 enum { DAMAGED = 2, SOUND = 3 };
 #define BODY_BYTES 11
@@ -22,11 +23,6 @@ static bool is_recent(const struct shard *s, uint64_t us)
     return us != 0 && s->now_us < us + VALID_US;
 }
 
-bool cluster_heal_asked(const struct shard *s, unsigned place)
-{
-    return is_recent(s, DAMAGE_GET(s->node->parts[place].heal.asked_us));
-}
-
 /* The cluster log's voters count as its owners. A place that is not in use has none. */
 static struct ring_row row_of(const struct shard *s, unsigned place)
 {
@@ -38,14 +34,41 @@ static struct ring_row row_of(const struct shard *s, unsigned place)
     return row;
 }
 
+static bool knows_repair(const struct shard *s, uint64_t node)
+{
+    const struct cluster_member *m = cluster_state_member(s->view->state, node);
+    return m != NULL && (m->features >> WIRE_FEATURE_REPAIR & 1);
+}
+
+/* When that owner last said DAMAGED. NULL: the node is no owner. */
+static uint64_t *said_us(const struct shard *s, unsigned place, uint64_t node)
+{
+    const struct ring_row row = row_of(s, place);
+    for (unsigned i = 0; i < row.owners.count; i++)
+        if (row.owners.list[i].node == node)
+            return &s->node->parts[place].heal.damaged_us[i];
+    return NULL;
+}
+
+bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node)
+{
+    const uint64_t *us = node != s->view->self ? said_us(s, place, node) : NULL;
+    return us != NULL && is_recent(s, DAMAGE_GET(*us));
+}
+
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
 {
     const struct shard *s = c->shard;
     if (body.len != BODY_BYTES || s->node->damage == NULL || !cluster_view_clustered(s->view) ||
         bytes_get_u16(body.data + 1) >= s->node->places)
         return;
-    struct node_heal *heal = &s->node->parts[bytes_get_u16(body.data + 1)].heal;
-    if (body.data[0] == DAMAGED) {
+    unsigned place = bytes_get_u16(body.data + 1);
+    struct node_heal *heal = &s->node->parts[place].heal;
+    uint64_t *damaged_us = said_us(s, place, from);
+    if (body.data[0] == DAMAGED && damaged_us != NULL)
+        DAMAGE_SET(*damaged_us, s->now_us);
+    if (body.data[0] == DAMAGED &&
+        (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
     } else if (body.data[0] == SOUND) {
@@ -67,7 +90,8 @@ static void tell(const struct shard *s, uint8_t what, unsigned place, const stru
             groups_tell(s->node->groups[s->id], row->owners.list[i].node, &m);
 }
 
-/* Whether the replica here is the one that the row names, and has received the partition's rows. */
+/* Whether the replica here is the one that the row names, and has received the partition's rows.
+ * An older build must not leave a Raft group of two: the last member would stop syncing. */
 static bool takes_part(const struct shard *s, unsigned place, const struct ring_row *row)
 {
     uint64_t own = ring_set_replica(&row->owners, s->view->self);
@@ -76,68 +100,114 @@ static bool takes_part(const struct shard *s, unsigned place, const struct ring_
     if (q != NULL)
         return quorum_id(q) == own && quorum_replica(q) != NULL &&
                !replica_lacks(quorum_replica(q));
-    return g != NULL && group_leader_node(g) != 0 && raft_config_votes(group_config(g), own);
+    return g != NULL && group_leader_node(g) != 0 && raft_config_votes(group_config(g), own) &&
+           row->owners.count > 2;
 }
+
+/* --- quorum keyspaces --- */
 
 static void propose_leave(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
 {
     const struct cluster_view *view = cs->shard->view;
     unsigned partitions = cs->shard->node->partitions;
-    struct cluster_nodes others = {0};
+    struct cluster_command c = {
+        .code = CLUSTER_MOVE,
+        .move = {.layer = (uint8_t)slot_place_layer(place, partitions),
+                 .partition = (uint16_t)slot_place_partition(place, partitions),
+                 .epoch = row->epoch}};
+    struct cluster_nodes *others = &c.move.to;
     for (unsigned i = 0; i < row->owners.count; i++) {
         uint64_t node = row->owners.list[i].node;
         if (node != view->self && cluster_look_live(view, node))
-            others.list[others.count++] = node;
+            others->list[others->count++] = node;
     }
-    struct cluster_command c = {.code = CLUSTER_VOTERS,
-                                .voters = {.epoch = row->epoch, .voters = others}};
-    unsigned wanted = 3; /* the fewest voters that survive a failure */
-    if (place != partitions) {
-        c = (struct cluster_command){
-            .code = CLUSTER_MOVE,
-            .move = {.layer = (uint8_t)slot_place_layer(place, partitions),
-                     .partition = (uint16_t)slot_place_partition(place, partitions),
-                     .epoch = row->epoch,
-                     .to = others}};
-        wanted = ring_map_layer(cluster_state_map(view->state), c.move.layer)->replicas;
-    }
-    if (others.count + 1 == row->owners.count &&
+    unsigned wanted = ring_map_layer(cluster_state_map(view->state), c.move.layer)->replicas;
+    if (others->count + 1 == row->owners.count &&
         (row->owners.count >= wanted || row->owners.count >= cluster_eligible(view->state, 0)))
         cluster_shard_propose(cs, place, &c);
 }
+
+static void step_quorum(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
+{
+    const struct shard *s = cs->shard;
+    struct node_heal *heal = &s->node->parts[place].heal;
+    if (row->stage != RING_LEARN || ring_set_has_node(&row->other, s->view->self) ||
+        row->other.count >= row->owners.count)
+        heal->leave_us = s->now_us;
+    bool has_sound = ring_set_has_node(&row->owners, DAMAGE_GET(heal->sound_node)) &&
+                     is_recent(s, DAMAGE_GET(heal->sound_us));
+    if (s->now_us > heal->leave_us + timing_wait_us(s->node, LEAVE_US))
+        cluster_shard_step(cs, place, row,
+                           RING_SETTLED); /* another replica may need a move first */
+    else if (row->stage == RING_SETTLED && has_sound && DAMAGE_GET(heal->sound_epoch) == row->epoch)
+        propose_leave(cs, place, row);
+}
+
+/* --- Raft groups --- */
+
+bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g)
+{
+    const struct ring_row row = row_of(cs->shard, group_id(g));
+    bool any = false;
+    for (unsigned i = 0; i < row.owners.count; i++)
+        any |= cluster_heal_said(cs->shard, group_id(g), row.owners.list[i].node);
+    return any && cluster_lead_away(cs, g, &row.owners, 0);
+}
+
+/* If all others are damaged too, they take turns: each may serve what another can't. */
+static void hand_over(struct cluster_shard *cs, struct group *g, const struct ring_row *row)
+{
+    const struct shard *s = cs->shard;
+    struct node_heal *heal = &s->node->parts[group_id(g)].heal;
+    unsigned damaged = 1;
+    if (cluster_lead_away(cs, g, &row->owners, 0))
+        return;
+    for (unsigned i = 0; i < row->owners.count; i++)
+        damaged += cluster_heal_said(s, group_id(g), row->owners.list[i].node);
+    if (damaged == row->owners.count && s->now_us >= heal->lead_us && group_transfer(g, 0) == 0)
+        heal->lead_us = s->now_us + LEAD_US;
+}
+
+/* The leader is the first choice, since it can lift move-rate-bytes. After a failure the next owner
+ * is asked. */
+static void repair(struct cluster_shard *cs, struct group *g)
+{
+    const struct shard *s = cs->shard;
+    const struct ring_row row = row_of(s, group_id(g));
+    uint32_t attempts, first = 0;
+    if (!group_repair_due(g, &attempts))
+        return;
+    while (first < row.owners.count && row.owners.list[first].node != group_leader_node(g))
+        first++;
+    for (unsigned i = 0; i < row.owners.count; i++) {
+        const struct ring_replica *r = &row.owners.list[(first + attempts + i) % row.owners.count];
+        if (r->node != s->view->self && cluster_look_live(s->view, r->node) &&
+            knows_repair(s, r->node) && !cluster_heal_said(s, group_id(g), r->node)) {
+            group_repair_begin(g, r->id, r->node);
+            return;
+        }
+    }
+}
+
+/* --- all places --- */
 
 static void step_damaged(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
 {
     const struct shard *s = cs->shard;
     struct groups *gs = s->node->groups[s->id];
     struct group *g = groups_find(gs, place);
-    struct node_heal *heal = &s->node->parts[place].heal;
-    bool stays = ring_set_has_node(&row->other, s->view->self);
-    if (!stays && !ring_set_has_node(&row->owners, s->view->self)) {
+    if (!ring_set_has_node(&row->other, s->view->self) &&
+        !ring_set_has_node(&row->owners, s->view->self)) {
         bool awaits_adoption = row->owners.count == 0 && place <= s->node->partitions;
         if (!awaits_adoption && s->view->trust == CLUSTER_CONFIRMED)
             groups_clear_vacant(gs, place);
         return;
     }
     tell(s, DAMAGED, place, row);
-    unsigned sound = 0;
-    while (sound < row->owners.count &&
-           row->owners.list[sound].node != DAMAGE_GET(heal->sound_node))
-        sound++;
-    if (row->stage != RING_LEARN || stays || row->other.count >= row->owners.count)
-        heal->leave_us = s->now_us;
-    bool has_sound = sound < row->owners.count && is_recent(s, DAMAGE_GET(heal->sound_us));
-    if (g != NULL && group_leads(g) && row->stage != RING_JOINT &&
-        (has_sound || s->now_us >= heal->lead_us) &&
-        cluster_lead_away(cs, g, &row->owners, sound)) {
-        heal->lead_us = s->now_us + LEAD_US;
-        return;
-    }
-    if (s->now_us > heal->leave_us + timing_wait_us(s->node, LEAVE_US))
-        cluster_shard_step(cs, place, row,
-                           RING_SETTLED); /* another replica may need a move first */
-    else if (row->stage == RING_SETTLED && has_sound && DAMAGE_GET(heal->sound_epoch) == row->epoch)
-        propose_leave(cs, place, row);
+    if (cluster_view_quorum(s->view, place))
+        step_quorum(cs, place, row);
+    else if (g != NULL && group_leads(g))
+        hand_over(cs, g, row);
 }
 
 /* Updates the partition's mark, and returns whether its current rows are damaged. */
@@ -148,7 +218,7 @@ static bool is_damaged(struct cluster_shard *cs, unsigned place, struct tier_dam
     if (below == 0 || engine_installing(e)) /* the tier may be a generation ahead */
         return below != 0;
     const struct engine_partition *p = engine_partition(e, (uint16_t)place);
-    if (p->generation < below && (p->generation > 0 || p->index > 0)) {
+    if (p->generation < below && (p->generation > 0 || p->index > 0 || p->unknown)) {
         __sync_bool_compare_and_swap(&part->below, TIER_DAMAGE_CURRENT, p->generation + 1);
         return true;
     }
@@ -162,7 +232,9 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     const struct shard *s = cs->shard;
     struct tier_damage_part *part = &s->node->damage->parts[place];
     struct node_heal *heal = &s->node->parts[place].heal;
-    bool damaged = is_damaged(cs, place, part), asked = cluster_heal_asked(s, place);
+    struct group *g = groups_find(s->node->groups[s->id], place);
+    bool damaged = is_damaged(cs, place, part), asked = is_recent(s, DAMAGE_GET(heal->asked_us));
+    bool lags = g != NULL && group_repairing(g); /* it is no fit leader or donor yet */
     if (damaged != heal->damaged)
         log_event(LOG_NOTICE, damaged ? "damaged_rows_found" : "damaged_rows_dropped",
                   "partition=%u", place);
@@ -170,14 +242,18 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     uint32_t check =
         asked && !damaged ? engine_partition(s->engine, (uint16_t)place)->generation + 1 : 0;
     DAMAGE_SET(part->check, check);
-    if ((!damaged && !asked) || s->now_us < heal->step_us || engine_installing(s->engine))
+    if (damaged && g != NULL && !engine_installing(s->engine))
+        repair(cs, g);
+    if ((!damaged && !asked && !lags) || s->now_us < heal->step_us)
         return;
     const struct ring_row row = row_of(s, place);
     heal->step_us = s->now_us + STEP_US;
     cs->active_us = s->now_us;
-    if (damaged)
+    if (damaged && (g != NULL || !engine_installing(s->engine)))
         step_damaged(cs, place, &row);
-    else if (DAMAGE_GET(part->sound) == check && takes_part(s, place, &row))
+    else if (lags)
+        tell(s, DAMAGED, place, &row);
+    else if (!damaged && DAMAGE_GET(part->sound) == check && takes_part(s, place, &row))
         tell(s, SOUND, place, &row);
 }
 

@@ -1,12 +1,18 @@
-/* Rebuilds replicas that have rows in a damaged file (store/tier_damage.h).
+/* Heals replicas that have rows in a damaged file (store/tier_damage.h). Such a replica tells the
+ * other owners that it is DAMAGED, so that they hand it no leadership and ask it for no rows.
  *
- *   1. The replica goes on voting and acknowledging, since its log is intact, but it hands over its
- *      leadership. It tells the other owners that it is DAMAGED.
- *   2. Each of them reads all of its own rows, and then says that it is SOUND.
- *   3. With one such answer, the replica proposes an ordinary move that only removes it. So the
+ * A member of a Raft group hands over its leadership, and copies the rows of an owner that is not
+ * known to be damaged (group/group_repair.h). The map does not change.
+ *
+ * A replica of a quorum keyspace may have the only copy of a write, so it moves:
+ *
+ *   1. Each other owner reads all of its own rows, and then says that it is SOUND.
+ *   2. With one such answer, the replica proposes an ordinary move that only removes it. So the
  *      others get all writes that it has acknowledged. A partition has one move at a time, and this
  *      one begins only while it has all of its owners.
- *   4. Its rows are cleared, and the cluster log's leader adds the missing replica as always.
+ *   3. Its rows are cleared, and the cluster log's leader adds the missing replica as always.
+ *
+ * Builds without WIRE_FEATURE_REPAIR heal Raft groups by the move too, so they get that answer.
  *
  * Both messages are repeated. They are a MESSAGE_CLUSTER_SIZES of a format that older builds
  * ignore:
@@ -18,5 +24,7 @@
 
 void cluster_heal_look(struct cluster_shard *cs); /* after the shard has looked at its replicas */
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body);
-/* Whether another owner has lately said that its replica is damaged. */
-bool cluster_heal_asked(const struct shard *s, unsigned place);
+/* Whether that other owner has lately said that its replica is damaged. */
+bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node);
+/* If some owner is damaged, hands the leadership to one that is not. Returns whether it did. */
+bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g);

@@ -11,7 +11,7 @@
  *
  * A leadership won by election is passed on without that delay. One that was received because the
  * planned leader is unfit (it is stopping, or has a bad disk or clock) goes back when that node
- * recovers. */
+ * recovers. None moves while a follower catches up, since the next leader has not kept its log. */
 #include "cluster/cluster_lead.h"
 
 #include <stdlib.h>
@@ -21,6 +21,7 @@
 #include "cluster/cluster_heal.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_leader_zone.h"
+#include "group/group_copy.h"
 #include "ring/leaders.h"
 
 #define BEHIND_MAX 64        /* largest lag, in entries, of a transfer's target */
@@ -63,6 +64,7 @@ static bool is_ready(const struct cluster_shard *cs, const struct group *g, uint
     uint64_t match, heard_us;
     group_status(g, &status);
     return is_able(peer) && peer->reach == CLUSTER_ALIVE &&
+           !cluster_heal_said(cs->shard, group_id(g), node) &&
            raft_progress(group_raft(g), replica, &match, &heard_us) == 0 &&
            match + BEHIND_MAX >= status.raft.last_index && heard_us + HEARD_US > cs->shard->now_us;
 }
@@ -249,8 +251,8 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
     const struct ring_replica *to = &row->owners.list[first];
     if (unable)
         return cluster_lead_away(cs, g, &row->owners, first);
-    if (cluster_heal_asked(cs->shard, place))
-        return false; /* the planned leader may be the damaged one */
+    if (group_copies(g))
+        return false;
     return !kept && to->node != cs->shard->view->self && cluster_is_well(cs, g, to->node, to->id) &&
            group_transfer(g, to->id) == 0;
 }

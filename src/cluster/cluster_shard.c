@@ -99,6 +99,9 @@ static void obey_settings(struct shard *s, const struct cluster_state *state)
     struct node *node = s->node;
     uint64_t every_ms = cluster_setting(state, CLUSTER_SETTING_SCRUB_EVERY);
     pace_set(&node->moves, cluster_setting(state, CLUSTER_SETTING_MOVE_RATE_BYTES), s->now_us);
+    __atomic_store_n(&node->moves_given,
+                     cluster_setting_given(state, CLUSTER_SETTING_MOVE_RATE_BYTES),
+                     __ATOMIC_RELAXED);
     pace_set(&node->scrubs, cluster_setting(state, CLUSTER_SETTING_SCRUB_RATE_BYTES), s->now_us);
     __atomic_store_n(&node->scrub_every_us, every_ms * 1000, __ATOMIC_RELAXED);
 }
@@ -517,7 +520,8 @@ bool cluster_shard_drain(struct cluster_shard *cs)
         if (!group_leads(g) || raft_config_voters(group_config(g)) < 2)
             continue;
         none = false;
-        group_transfer(g, 0);
+        if (!cluster_heal_hands_over(cs, g))
+            group_transfer(g, 0);
     }
     return none;
 }

@@ -7,8 +7,8 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "group/group_heal.h"
-#include "group/group_private.h"
+#include "group/group_pins.h"
+#include "group/group_repair.h"
 #include "raft/bond.h"
 #include "store/tier_damage.h"
 
@@ -116,6 +116,7 @@ void group_free(struct group *g)
     group_large_end(g);
     group_scrub_end(g);
     group_snapshot_end(g);
+    group_pins_end(g);
     heap_remove(&g->of->due, &g->due);
     list_remove(&g->link);
     work_free(g);
@@ -133,6 +134,7 @@ void group_end(struct group *g)
     g->leads = false;
     group_proposals_end(g, ST_CLOSED, ST_UNCERTAIN);
     group_reads_end(g);
+    group_pins_end(g);
     cold_rows_cancel(&g->work->rows, g->shard->engine);
     group_large_end(g);
     group_scrub_end(g);
@@ -223,6 +225,8 @@ void group_status(const struct group *g, struct group_status *ret_status)
         .flushed_index = group_engine_partition(g)->flushed_index,
         .log_bytes = group_log_bytes(&g->log),
         .installing = group_snapshot_installing(g),
+        .blocked = group_repair_pauses(g),
+        .repair_error = group_repair_error(g),
     };
     if (g->raft != NULL)
         raft_status(g->raft, &s.raft);
@@ -317,13 +321,22 @@ int group_transfer_pinned(struct group *g, uint64_t to)
     return transfer(g, to, true);
 }
 
-bool group_heals(struct group *g, int st)
+bool group_heals(const struct group *g, int st)
 {
-    struct node *node = g->shard->node;
-    if (st != ST_CORRUPT || !tier_damage_heals(node->damage))
+    return st == ST_CORRUPT && tier_damage_heals(g->shard->node->damage);
+}
+
+bool group_damage_marked(struct group *g, uint32_t generation)
+{
+    if (!group_heals(g, ST_CORRUPT))
         return false;
-    tier_damage_mark(node->damage, g->partition, group_engine_partition(g)->generation);
+    tier_damage_mark(g->shard->node->damage, g->partition, generation);
     return true;
+}
+
+bool group_readable(const struct group *g)
+{
+    return !group_engine_partition(g)->unknown && !group_snapshot_installing(g);
 }
 
 void group_damaged(struct group *g, int st)

@@ -105,7 +105,7 @@ struct group_proposal {
 };
 
 /* The command becomes part of this turn's entry. ST_CLOSED, ST_LIMIT (too large, or memory is full
- * until more is flushed): refused, done will not be called. */
+ * until more is flushed), ST_AGAIN: refused, done will not be called. */
 int group_propose(struct group *g, struct group_proposal *p, struct slice command);
 /* The time that an entry proposed now would get, by which rows live or are over. */
 uint64_t group_now_ms(const struct group *g);
@@ -159,7 +159,9 @@ struct group_status {
     uint64_t id;            /* of the replica */
     uint64_t applied_stamp; /* of the last command applied */
     uint64_t flushed_index, log_bytes;
-    bool installing; /* its rows are about to be replaced by a snapshot's */
+    bool installing;  /* its rows are about to be replaced by a snapshot's or a repair's */
+    bool blocked;     /* it applies nothing, and so takes no writes, until its rows are repaired */
+    int repair_error; /* why this node could not store the last repair; 0: it could, or had none */
     struct raft_status raft;
 };
 void group_status(const struct group *g, struct group_status *ret_status);

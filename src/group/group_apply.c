@@ -27,8 +27,8 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "group/group_barrier.h"
-#include "group/group_heal.h"
-#include "group/group_private.h"
+#include "group/group_pins.h"
+#include "group/group_repair.h"
 #include "node/node.h"
 
 #define ENTRY_FORMAT       1
@@ -51,6 +51,8 @@ int group_propose(struct group *g, struct group_proposal *p, struct slice comman
         return ST_CLOSED;
     if (command.len > GROUP_COMMAND_BYTES_MAX || shard_pressure_status(g->shard) != 0)
         return ST_LIMIT;
+    if (unlikely(g->rare != NULL) && group_repair_pauses(g))
+        return ST_AGAIN; /* it is about to hand over, and would not learn the result */
     struct group_work *w = group_awake(g);
     if (w->entry_count == GROUP_COMMANDS_MAX ||
         (w->entry_count > 0 && w->entry.len + command.len > GROUP_ENTRY_BYTES_SOFT))
@@ -59,6 +61,8 @@ int group_propose(struct group *g, struct group_proposal *p, struct slice comman
         (w->entry_count == GROUP_COMMANDS_MAX ||
          w->entry.len + command.len > GROUP_ENTRY_BYTES_SOFT))
         return ST_AGAIN;
+    if (unlikely(g->rare != NULL))
+        group_pins_wrote(g, GROUP_COMMAND_HEAD_BYTES + command.len, w->entry_count == 0);
     if (w->entry_count == 0)
         entry_begin(g);
     const struct group_machine *machine = group_machine(g);
@@ -230,13 +234,15 @@ void group_flush_entry(struct group *g)
 static void on_rows(struct cold_rows *rows, int st)
 {
     struct group *g = container_of(rows, struct group_work, rows)->group;
-    bool heals = group_heals(g, st);
-    if (st != 0 && !heals && !g->resting)
-        g->row_failures++;
-    if ((st == ST_CORRUPT && !heals) || g->row_failures >= GROUP_READ_FAILURES_MAX)
-        group_stop(g, st, "a row can't be read");
-    else if (st != 0)
-        group_rest(g, st, "rows"); /* fetched again behind it */
+    if (group_heals(g, st)) {
+        group_repair_block(g);
+    } else if (st != 0) {
+        g->row_failures += !g->resting;
+        if (st == ST_CORRUPT || g->row_failures >= GROUP_READ_FAILURES_MAX)
+            group_stop(g, st, "a row can't be read");
+        else
+            group_rest(g, st, "rows"); /* fetched again behind it */
+    }
     groups_busy(g->of, g);
 }
 
@@ -526,7 +532,7 @@ void group_apply_ready(struct group *g)
 {
     uint64_t before = g->applied, bytes = 0;
     int st = 0;
-    if (group_snapshot_installing(g))
+    if (unlikely(g->rare != NULL) && (group_snapshot_installing(g) || group_repair_holds(g)))
         return;
     while (g->applied < g->commit && g->work->rows.left == 0 && st == 0 && !group_scrub_holds(g)) {
         struct raft_entry entry;

@@ -10,7 +10,10 @@
  *   group_prefetch.c  memory of several groups, asked for ahead
  *   group_hold.c      leaders that stand still for a moment
  *   group_read.c      linearizable reads
- *   group_snapshot.c  rows sent to a replica that is behind, and installed
+ *   group_pins.c      followers that catch up: the log that is kept, the pace of writers
+ *   group_export.c    rows sent to a replica that is behind or damaged
+ *   group_snapshot.c  rows installed in place of the log
+ *   group_repair.c    rows installed in place of damaged ones
  *   group_scrub*.c    rows compared with those of the other replicas
  *   groups.c          all groups of a shard: replicas come and go, turns, ticks
  *   groups_log.c      what the log is kept for, and written anew
@@ -46,9 +49,7 @@
 #define GROUP_ENTRY_HEAD_BYTES   (1 + 8 + 4)
 #define GROUP_STAMP_MAX          ((uint64_t)1 << 63) /* of an entry: the year 6429 */
 #define GROUP_COMMAND_HEAD_BYTES (8 + 8 + 4)
-#define GROUP_EXPORTS_MAX        2 /* streams to followers at a time; others wait */
-#define GROUP_SNAPSHOT_KEEP      8 /* times log_keep_bytes, behind a snapshot being sent */
-#define GROUP_EXPORT_IDLE_US     60000000u
+#define GROUP_EXPORTS_MAX        2       /* streams to followers at a time; others wait */
 #define GROUP_HAND_ON_US         5000000 /* a leader whose clock is off tries to find an heir so often */
 #define GROUP_REACH_MS_MAX       500 /* a time further ahead of the clock is not reached for */
 #define GROUP_CLOCK_REFUSED_US \
@@ -113,10 +114,9 @@ struct group_rare {
     unsigned heard_next;
     bool heard_lately; /* since the last upkeep */
     struct group_export *exports[GROUP_EXPORTS_MAX];
-    struct group_pin { /* a follower with a snapshot's rows takes entries up to `goal` */
-        uint64_t to, goal, until_us;
-    } pins[GROUP_EXPORTS_MAX];
+    struct group_pins *pins;
     struct group_install *install;
+    struct group_repair *repair;
     struct group_scrub *scrub;
 };
 
@@ -219,11 +219,13 @@ struct groups {
     uint64_t rewrite_lsn; /* all logs are written forward up to there, one at a time; 0: not */
     uint32_t rewrite_group, rewrite_next; /* the one under way; where to go on */
     bool stepping, in_turn, sync_wanted;
-    bool pressed;           /* some group is */
-    bool flush_wanted;      /* rows that a log begins behind are to be flushed */
-    uint64_t flush_us;      /* not again before */
-    struct list_head holds; /* struct group_hold, not yet still */
-    struct list_head paced; /* struct group_export whose chunk waits for its turn: node->moves */
+    bool pressed;             /* some group is */
+    bool flush_wanted;        /* rows that a log begins behind are to be flushed */
+    uint64_t flush_us;        /* not again before */
+    struct list_head holds;   /* struct group_hold, not yet still */
+    struct list_head paced;   /* struct group_export that waits to open, or for node->moves */
+    struct list_head exports; /* struct group_export that is open */
+    unsigned repairs;         /* copies that damaged replicas have asked for */
     /* Comparisons of rows (group/group_scrub.h): replicas that take part; those whose rows are to
      * be frozen at this turn's end; the partition whose comparison is led here, else the last one.
      */
@@ -299,7 +301,8 @@ bool groups_rewrite_idle(struct groups *gs);
 
 /* --- groups_clear.c --- */
 
-int groups_clear(struct groups *gs, uint16_t partition); /* ST_AGAIN until it is empty */
+int groups_clear(struct groups *gs, uint16_t partition);          /* ST_AGAIN until it is empty */
+bool groups_damaged(const struct groups *gs, uint16_t partition); /* its present rows are */
 void groups_clears_turn(struct groups *gs);
 void groups_clears_free(struct groups *gs);
 
@@ -368,6 +371,8 @@ void group_log_loaded(struct group_log *log, int st);
 void group_free(struct group *g);
 void group_stop(struct group *g, int st, const char *why);  /* damaged */
 void group_rest(struct group *g, int st, const char *what); /* a read failed, it may go next time */
+/* A read of that generation has met damage. Returns true if this node heals it. */
+bool group_damage_marked(struct group *g, uint32_t generation);
 /* One pass of what it has to do. False: nothing was. */
 void group_pass(struct group *g);
 void group_upkeep(struct group *g);
@@ -492,21 +497,42 @@ void groups_scrub_note(struct groups *gs, uint32_t partition, const struct scrub
 void groups_scrub_over(struct groups *gs, bool whole);
 void groups_scrub_turn(struct groups *gs);
 
+/* --- group_export.c --- */
+
+struct group_exported {
+    bool snapshot;        /* the core has asked for one */
+    uint64_t index;       /* of the rows, at least; UINT64_MAX: none are being read yet */
+    uint64_t sent, total; /* equal once the last chunk is read */
+    bool waits;           /* for this node's disk, or for move-rate-bytes */
+};
+
+void group_export_snapshot(struct group *g, uint64_t to, uint64_t stream, uint64_t offset);
+/* REPAIR_WANT or REPAIR_OVER. ST_AGAIN: the receiver has to wait; ST_NOTFOUND: it gets nothing. */
+int group_export_repair(struct group *g, uint64_t node, const struct raft_message *m);
+struct group_exported group_exported(const struct group *g, uint64_t to);
+void group_exports_pass(struct group *g);
+void group_exports_sweep(struct group *g, bool all); /* all: also those that are in use */
+bool group_exports_busy(const struct group *g);
+void groups_paced(struct groups *gs); /* exports whose time has come go on in the next pass */
+uint64_t groups_paced_us(const struct groups *gs); /* it comes then; UINT64_MAX: none waits */
+
 /* --- group_snapshot.c --- */
 
-void group_snapshot_read(struct group *g, uint64_t to, uint64_t stream, uint64_t index,
-                         uint64_t offset);
+/* The steps that a snapshot and a repair share. After the last one the rows are at `index`. */
+void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offset,
+                     struct slice data);
+void group_rows_finish(struct engine_install *rows, uint64_t index, uint64_t index_term,
+                       const struct raft_config *config);
+void group_rows_replaced(struct group *g, uint64_t index);
+
 void group_snapshot_store(struct group *g, uint64_t from, const struct raft_snapshot_chunk *chunk);
+/* These cover exports and repairs, too. */
 void group_snapshot_pass(struct group *g);
 void group_snapshot_upkeep(struct group *g);
-void groups_paced(struct groups *gs); /* chunks whose turn has come are sent in the next pass */
-uint64_t groups_paced_us(const struct groups *gs); /* it comes then; UINT64_MAX: none waits */
-bool group_snapshot_rests(const struct group *g);  /* nothing is sent, installed or pinned */
-/* Entries above it are needed to go on behind a snapshot that is being sent; UINT64_MAX: none. */
-uint64_t group_snapshot_pinned(const struct group *g);
-bool group_snapshot_busy(const struct group *g); /* work is under way */
+bool group_snapshot_rests(const struct group *g); /* nothing is sent, installed or pinned */
+bool group_snapshot_busy(const struct group *g);  /* work is under way */
 void group_snapshot_end(struct group *g);
-/* What the last installed snapshot says of its place in the log. ST_NOTFOUND; ST_CORRUPT */
 bool group_snapshot_installing(const struct group *g); /* its rows are about to be replaced */
+/* What the last installed snapshot says of its place in the log. ST_NOTFOUND; ST_CORRUPT */
 int group_snapshot_meta(struct group *g, struct group_log_state *inout_state,
                         struct raft_config *ret_config);

@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "group/group_heal.h"
+#include "group/group_repair.h"
 
 /* Keyspace, key, and what ends a range behind it. */
 #define NAME_BYTES_MAX (4 + KEY_BYTES_MAX + 1)
@@ -159,7 +159,7 @@ void group_scrub_pass(struct group *g)
     int st = x != NULL && x->image != NULL ? engine_image_status(x->image) : ST_AGAIN;
     if (x == NULL)
         return;
-    if (st == ST_CORRUPT && !group_heals(g, st)) {
+    if (st == ST_CORRUPT && !group_damage_marked(g, group_engine_partition(g)->generation)) {
         group_damaged(g, st);
         return;
     }
@@ -197,7 +197,7 @@ static void mark(struct group *g, uint64_t node, const struct raft_message *m)
             answer(x, SCRUB_HAS);
         return;
     }
-    x = g->applied <= m->scrub.index ? group_scrub_new(g) : NULL;
+    x = g->applied <= m->scrub.index && !group_repair_pauses(g) ? group_scrub_new(g) : NULL;
     if (x == NULL)
         x = &away;
     x->index = m->scrub.index;

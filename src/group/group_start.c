@@ -7,7 +7,7 @@
 #include "base/logger.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "group/group_private.h"
+#include "group/group_repair.h"
 #include "node/node.h"
 
 #define ADOPTED_TERM 1 /* the term assigned to writes made before the group existed */
@@ -94,13 +94,16 @@ int group_adopt(struct group *g, uint64_t replica, const struct raft_config *con
 
 /* Recovers a snapshot that was installed but not recorded in the log: the rows take precedence. A
  * log that has the snapshot's last entry keeps its later entries, which may have been acknowledged
- * (dissertation 5.1). */
+ * (dissertation 5.1). If damage hides whether there was one, the log alone counts. */
 static int open_installed(struct group *g)
 {
     struct group_log_state meta = g->log.state;
     struct raft_config config;
+    if (group_engine_partition(g)->unknown)
+        return 0;
     int st = group_snapshot_meta(g, &meta, &config);
-    if (st == ST_NOTFOUND)
+    if (st == ST_NOTFOUND ||
+        (st == ST_CORRUPT && engine_partition_lost(g->shard->engine, g->partition)))
         return 0;
     if (st != 0 || meta.base_index <= g->log.state.base_index)
         return st;
@@ -140,12 +143,12 @@ int group_open(struct group *g)
     int st = g->log.unfit ? ST_CORRUPT : open_installed(g);
     if (st == 0)
         st = group_log_check(&g->log);
-    if (st == 0 && p->index < g->log.state.base_index)
+    g->applied = p->unknown ? g->log.state.base_index : p->index;
+    if (st == 0 && g->applied < g->log.state.base_index)
         st = ST_CORRUPT; /* the rows lack entries that the log has already dropped */
-    if (st == 0 && p->index > group_log_last(&g->log))
+    if (st == 0 && g->applied > group_log_last(&g->log))
         st = ST_CORRUPT; /* rows can't be ahead of the log, which is synced first */
     p->actor = NODE_ACTOR_GROUP;
-    g->applied = p->index;
     g->applied_stamp = p->stamp;
     p->judge_ms = group_judge_ms(p->stamp);
     g->log_stamp = g->log.state.base_stamp;
@@ -160,6 +163,8 @@ int group_open(struct group *g)
         st = core_create(g, false);
     if (st != 0)
         group_stop(g, st, "what the directory holds of it does not fit together");
+    else if (p->unknown)
+        group_repair_block(g);
     else
         group_rows_loaded(g);
     return 0;

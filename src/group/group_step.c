@@ -128,8 +128,8 @@ static void act(struct group *g, const struct raft_action *a)
     case RAFT_ACTION_CONFIG:
         break;
     case RAFT_ACTION_SNAPSHOT_READ:
-        group_snapshot_read(g, a->snapshot_read.to, a->snapshot_read.stream, a->snapshot_read.index,
-                            a->snapshot_read.offset);
+        group_export_snapshot(g, a->snapshot_read.to, a->snapshot_read.stream,
+                              a->snapshot_read.offset);
         break;
     case RAFT_ACTION_SNAPSHOT_STORE:
         group_snapshot_store(g, a->snapshot_store.from, a->snapshot_store.chunk);

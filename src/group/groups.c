@@ -65,6 +65,7 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
     list_init(&gs->reads_finished);
     list_init(&gs->peers_full);
     list_init(&gs->paced);
+    list_init(&gs->exports);
     list_init(&gs->holds);
     list_init(&gs->scrub_marked);
     quorums_create(gs);
@@ -225,8 +226,10 @@ int groups_adopt(struct groups *gs, uint32_t group, uint64_t id, const struct ra
     int st = may_begin(gs, group, id);
     if (st != 0)
         return st;
-    bool empty = engine_partition(gs->shard->engine, (uint16_t)group)->index == 0;
-    return begin(gs, group, id, config, empty ? group_found : group_adopt);
+    const struct engine_partition *p = engine_partition(gs->shard->engine, (uint16_t)group);
+    if (p->unknown)
+        return ST_CORRUPT;
+    return begin(gs, group, id, config, p->index == 0 ? group_found : group_adopt);
 }
 
 int groups_destroy(struct groups *gs, uint32_t group)

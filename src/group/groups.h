@@ -56,7 +56,9 @@ struct groups_options {
      * as their former selves. */
     uint64_t birth;
     struct raft_limits limits;
-    uint64_t log_keep_bytes; /* applied entries kept for followers that are behind, of one group */
+    /* Flushed entries are kept for followers that are behind (group/group_pins.h): so many bytes by
+     * each group, and more from a pool of the node. Without a pool no writer is slowed. */
+    uint64_t log_keep_bytes, log_pool_bytes;
 };
 
 int groups_create(const struct groups_options *options, struct groups **ret_groups);

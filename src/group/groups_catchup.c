@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "group/group_private.h"
+#include "group/group_repair.h"
 #include "node/node.h"
 
 #define FEW 100 /* a shard with at most this many unapplied entries counts as caught up */
@@ -36,12 +36,13 @@ void groups_catchup_end(struct groups *gs)
     __atomic_sub_fetch(&gs->shard->node->applying, 1, __ATOMIC_RELAXED);
 }
 
-/* Does not wait for entries that a new leader has truncated. */
+/* Does not wait for entries that a new leader has truncated, nor for a repair. */
 static bool is_done(const struct groups *gs, const struct group *g)
 {
     uint64_t last = group_log_last(&g->log);
     uint64_t until = g->id < gs->catchup_count ? gs->catchup[g->id] : 0;
-    return g->state != GROUP_RUNNING || g->applied >= (until < last ? until : last);
+    return g->state != GROUP_RUNNING || group_repair_pauses(g) ||
+           g->applied >= (until < last ? until : last);
 }
 
 void groups_catchup_look(struct groups *gs)

@@ -23,19 +23,19 @@ static int compare(const void *a, const void *b)
     return *(const uint16_t *)a - *(const uint16_t *)b;
 }
 
-/* Such a place needs a new generation and watermark even if it is empty. It keeps its index, as it
- * may have been a quorum keyspace's; a Raft group then clears it once more. */
-static bool is_damaged(const struct groups *gs, uint16_t partition)
+bool groups_damaged(const struct groups *gs, uint16_t partition)
 {
     const struct tier_damage *d = gs->shard->node->damage;
     uint32_t below = d != NULL ? DAMAGE_GET(d->parts[partition].below) : 0;
     return engine_partition(gs->shard->engine, partition)->generation < below;
 }
 
+/* A damaged place needs a new generation and watermark even if it is empty. It keeps its index, as
+ * it may have been a quorum keyspace's; a Raft group then clears it once more. */
 static uint64_t index_after(void *ctx, uint16_t partition)
 {
     struct groups *gs = ctx;
-    return (quorums_find(gs, partition) != NULL || is_damaged(gs, partition)) &&
+    return (quorums_find(gs, partition) != NULL || groups_damaged(gs, partition)) &&
                    !PLANTED(quorum_index_restarts)
                ? engine_partition(gs->shard->engine, partition)->index
                : 0;
@@ -62,8 +62,9 @@ int groups_clear(struct groups *gs, uint16_t partition)
     struct groups_clears *c = &gs->clears;
     if (c->install != NULL && bsearch(&partition, c->list, c->count, sizeof(*c->list), compare))
         return ST_AGAIN; /* its rows in memory may still be going */
-    if (!is_damaged(gs, partition) && (engine_partition(gs->shard->engine, partition)->index == 0 ||
-                                       quorums_is_clear(gs, partition)))
+    if (!groups_damaged(gs, partition) &&
+        (engine_partition(gs->shard->engine, partition)->index == 0 ||
+         quorums_is_clear(gs, partition)))
         return 0;
     if (c->install != NULL)
         return ST_AGAIN;

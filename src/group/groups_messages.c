@@ -8,6 +8,7 @@
 #include "base/status.h"
 #include "group/group_prefetch.h"
 #include "group/group_private.h"
+#include "group/group_repair.h"
 #include "group/groups_messages.h"
 #include "raft/fresh.h"
 
@@ -183,6 +184,8 @@ static void message_in(struct groups *gs, uint64_t from, const struct raft_messa
     }
     if (message->code == MESSAGE_SCRUB || message->code == MESSAGE_SCRUB_RESULT) {
         group_scrub_message(g, from, message);
+    } else if (message->code == MESSAGE_REPAIR) {
+        group_repair_message(g, from, message);
     } else if (message->code == MESSAGE_BIND) {
         group_bind_message(g, from, message);
     } else if (message->code == MESSAGE_BOUND) {

@@ -174,6 +174,8 @@ void quorum_open(struct quorum *q)
     struct record record;
     if (q->state.left > 0)
         return;
+    if (!q->damaged && engine_partition(e, (uint16_t)q->place)->unknown)
+        damaged(q, ST_CORRUPT);
     int st = q->damaged ? ST_NOTFOUND : engine_look(e, &key, &record);
     if (st == ST_COLD) {
         q->state.done = on_state;

@@ -107,6 +107,7 @@ struct node_part {
     uint64_t due_ms, due_term;
     struct node_heal {                                        /* cluster/cluster_heal.c */
         uint64_t asked_us, sound_us, sound_node, sound_epoch; /* the other owners' last messages */
+        uint64_t damaged_us[RING_REPLICAS_MAX];               /* likewise, by place among owners */
         uint64_t step_us, lead_us, leave_us;                  /* of its shard alone, as is: */
         bool damaged;
     } heal;
@@ -283,6 +284,9 @@ struct node {
     struct reshard_status reshard;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
+    bool moves_given;   /* move-rate-bytes was set, so it is never lifted; relaxed atomic */
+    /* The use of the log's pool by all shards (group/group_pins.h). Relaxed atomics. */
+    uint64_t log_kept, log_spent;
     uint64_t scrub_every_us;    /* each partition's; relaxed atomic; 0: only when asked for */
     uint32_t election_extra_ms; /* node/timing.h; relaxed atomic */
     int (*groups_replay)(struct groups *groups, const struct log_record *record);

@@ -105,6 +105,8 @@ static int replay_operation(struct node *node, struct record_op *op)
     p->index = op->index;
     p->actor = op->record.actor;
     p->counter = op->record.counter;
+    if (unlikely(p->unknown))
+        return 0; /* the rows will be replaced; what follows them gets higher indexes */
     /* Skip rows of dropped keyspaces, except in quorum partitions. Some of their records may
      * survive a flush, and the replica has yet to move them (replica/replica_flushed.c). The others
      * are dropped once the shards have their view, so a flush does not shorten their replay. */

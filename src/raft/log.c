@@ -4,8 +4,8 @@
  *   ───────┼──────────────────┼──────────────────┼───────┼──────────┤
  *          │ terms: reader    │ rows, at most tail_bytes_max below applied
  *
- * Rows leave the tail only when they are applied, so what can be cut off (above commit) and what
- * was appended in this life and is not applied is always here. After a restart the tail is empty.
+ * Rows leave the tail only when they are applied, or committed and spilled. So what was appended in
+ * this life and can be cut off (above commit) is always here. After a restart the tail is empty.
  *
  * The configuration in force is the last one in the log (4.1). Those before it are kept down to the
  * one in force at base, for when the log is cut, and for snapshots. */
@@ -201,6 +201,17 @@ void raft_log_applied(struct raft *r, uint64_t index)
     while (tail != NULL && tail->bytes > r->limits->tail_bytes_max && tail->first <= r->applied &&
            tail->first <= log->last_index)
         rows_drop_to(log, tail->first);
+}
+
+void raft_log_spill(struct raft *r, uint64_t index)
+{
+    struct raft_log *log = &r->log;
+    index = index < r->commit ? index : r->commit;
+    index = index < r->durable ? index : r->durable;
+    for (uint64_t i = raft_tail_first(log); i <= index; i++)
+        if (i > r->applied)
+            log->tail->unapplied_bytes -= row_at(log, i)->len + RAFT_ENTRY_EXTRA;
+    rows_drop_to(log, index);
 }
 
 void raft_log_rest(struct raft *r)

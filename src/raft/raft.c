@@ -178,6 +178,15 @@ static int dispatch(struct raft *r, const struct raft_event *event)
     case RAFT_APPLIED:
         on_applied(r, event->applied);
         return ST_OK;
+    case RAFT_SPILL:
+        raft_log_spill(r, event->spill);
+        raft_room_again(r);
+        return ST_OK;
+    case RAFT_ABSTAIN:
+        if (event->abstain && r->role != RAFT_FOLLOWER)
+            return ST_AGAIN;
+        r->abstains = event->abstain;
+        return ST_OK;
     case RAFT_COMPACTED:
         raft_on_compacted(r, event->compacted);
         return ST_OK;

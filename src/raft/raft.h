@@ -22,10 +22,10 @@
  * index and term agree below; a leader has all committed entries; an entry once given as committed
  * never changes; READ_READY's index is at least that of any write answered before the READ came.
  *
- * Memory: entries not yet applied, and a tail of at most tail_bytes_max below, are held here; older
- * ones are read through struct raft_reader. An idle group with three members costs less than 1 KiB.
- * No timers of its own: it is told the time with every event and says when it wants the next
- * (raft_due_us). */
+ * Memory: entries not yet applied or spilled, and a tail of at most tail_bytes_max below, are held
+ * here; older ones are read through struct raft_reader. An idle group with three members costs less
+ * than 1 KiB. No timers of its own: it is told the time with every event and says when it wants the
+ * next (raft_due_us). */
 #pragma once
 
 #include <stdbool.h>
@@ -129,6 +129,9 @@ enum raft_event_type {
     RAFT_SNAPSHOT_CHUNK,  /* answers RAFT_ACTION_SNAPSHOT_READ */
     RAFT_SNAPSHOT_STORED, /* answers RAFT_ACTION_SNAPSHOT_STORE */
     RAFT_LIMITS,          /* the caller changed the times in struct raft_limits */
+    /* For a replica that can't apply for a while (group/group_repair.h). */
+    RAFT_SPILL,   /* entries up to index leave memory, as far as they are committed and durable */
+    RAFT_ABSTAIN, /* whether it may not stand for election. ST_AGAIN: it is no follower */
     /* For a group that has lost its majority for good (raft/rebuild.c). */
     RAFT_FENCE,   /* the replica takes a new id, which no member knows. ST_AGAIN */
     RAFT_REBUILD, /* a fenced replica appends a configuration in which it votes. ST_LIMIT */
@@ -162,6 +165,8 @@ struct raft_event {
             uint64_t term; /* no member of it has seen a higher one */
         } rebuild;
         uint64_t applied;
+        uint64_t spill;
+        bool abstain;
         uint64_t compacted; /* <= applied */
         struct {
             uint64_t to;

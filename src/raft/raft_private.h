@@ -135,6 +135,7 @@ struct raft {
     bool room_owed : 1;      /* ... for entries that found no room */
     bool storing : 1;        /* a snapshot's chunk is with the caller */
     bool installing : 1;     /* the last one: the log is not touched */
+    bool abstains : 1;       /* RAFT_ABSTAIN */
     bool started : 1;        /* stepped once */
     bool transfer_asked : 1; /* TIMEOUT_NOW was sent in this term: no more leases in it */
     bool handed : 1;         /* stood last because a leader asked it to */
@@ -252,6 +253,7 @@ void raft_log_reset(struct raft *r, uint64_t index, uint64_t term, const struct 
 /* The highest index up to `index` whose term is not above `term`; not below base. */
 uint64_t raft_log_find(const struct raft *r, uint64_t index, uint64_t term);
 void raft_log_applied(struct raft *r, uint64_t index); /* it was not before */
+void raft_log_spill(struct raft *r, uint64_t index);
 void raft_log_rest(struct raft *r); /* gives the tail back when nothing is going on */
 void raft_on_compacted(struct raft *r, uint64_t index);
 /* Entries from first on as they stand in a message. ST_AGAIN, or what the reader says. */

@@ -225,6 +225,7 @@ void raft_on_stored(struct raft *r, const struct raft_event *event)
         raft_log_reset(r, event->stored.index, event->stored.index_term, event->stored.config);
         r->commit = r->applied = r->matched = event->stored.index;
         r->ack_owed = false;
+        raft_state_changed(r); /* the answer waits for the log: damage may hide the rows' index */
     }
     if (r->leader == 0 || r->leader != event->stored.from)
         return;

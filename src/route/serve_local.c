@@ -1,5 +1,6 @@
 /* AT LOCAL in a strong keyspace: a read of this node's own replica, whether or not that leads. */
 #include "base/planted.h"
+#include "group/group_heal.h"
 #include "machine/machine_gate.h"
 #include "machine/machine_reshard.h"
 #include "route/serve_private.h"
@@ -77,7 +78,11 @@ void serve_local(struct serve_item *i, struct group *g)
             serve_refuse(i, "NOREPLICA this node has no replica of the key's partition");
         return;
     }
-    if (unlikely(group_applied(g) < i->request.index)) {
+    if (unlikely(status.installing)) {
+        serve_block(i, &nobody); /* old and new rows are mixed for a moment */
+        return;
+    }
+    if (unlikely(group_applied(g) < i->request.index || !group_readable(g))) {
         item_behind(i);
         return;
     }

@@ -25,7 +25,8 @@
 #define PROMISE_FILE      "cluster-promise"
 #define PROMISE_BYTES_MAX 65536
 #define LEADERS_US        60000000
-#define KEEP_BYTES        (UINT64_C(4) << 20) /* of one group's log, for followers behind */
+#define KEEP_BYTES        (UINT64_C(1) << 20) /* of each group's log, for followers behind */
+#define POOL_PART         4 /* of log-bytes-max: what all groups keep beyond that */
 
 /* Heartbeats of all groups of a node share frames; a leader that dies is followed by another within
  * two election timeouts. These are the times at the default: see groups_set_timeout(). Of what is
@@ -229,6 +230,7 @@ static int groups_open(struct server_cluster *sc, unsigned i)
         .node = server->dir.identity.node_id,
         .limits = limits,
         .log_keep_bytes = KEEP_BYTES,
+        .log_pool_bytes = server->sizes.log_bytes_max / POOL_PART,
     };
     g->log_bytes_max = server->sizes.log_bytes_max;
     g->log_segment_bytes = (uint64_t)server->settings->log_segment_bytes;

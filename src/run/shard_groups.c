@@ -19,7 +19,9 @@ static void rewrite(struct shard_thread *t, uint64_t end_lsn, uint64_t cut_lsn)
     struct shard_groups *g = &t->groups;
     if (end_lsn - cut_lsn < g->log_bytes_max || end_lsn < g->rewrite_next_lsn)
         return;
-    g->rewrite_next_lsn = end_lsn + g->log_segment_bytes;
+    /* The copies of what followers hold must not be the reason for the next rewrite. */
+    g->rewrite_next_lsn = end_lsn + g->log_segment_bytes +
+                          __atomic_load_n(&t->shard->node->log_kept, __ATOMIC_RELAXED);
     shard_flush(t->shard);
     groups_rewrite(g->groups, end_lsn - g->log_bytes_max / 2);
 }

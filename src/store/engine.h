@@ -55,6 +55,7 @@ struct engine_partition {
     uint64_t unflushed_stamp;
     uint64_t last_write_turn; /* the shard's, for gating reads behind a sync; not stored */
     uint32_t generation;      /* of ownership: prefix of all its rows */
+    bool unknown;             /* engine_partition_lost(); not stored */
     /* Whether a row has expired is judged by this time, and not by the clock; 0: by the clock. Of
      * replicated partitions, where all replicas must come to the same. Not stored. */
     uint64_t judge_ms;
@@ -65,6 +66,11 @@ int engine_create(const struct engine_options *options, struct engine **ret_engi
 void engine_free(struct engine *e);
 
 struct engine_partition *engine_partition(struct engine *e, uint16_t partition);
+/* At a start: damage hides which rows the partition has, and up to which index. Returns false if
+ * the tier does not heal. Else the partition is marked as damaged and is `unknown` until its rows
+ * are replaced (store/engine_install.h). Meanwhile nobody may read or put them, and none is
+ * flushed. */
+bool engine_partition_lost(struct engine *e, uint16_t partition);
 /* Ids below ROW_KEYSPACE_NODES are one half, the others another. Within each, new ids are higher.
  */
 #define ENGINE_HALVES 2

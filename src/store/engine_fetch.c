@@ -8,6 +8,7 @@
 #include "base/status.h"
 #include "store/engine_ahead.h"
 #include "store/engine_private.h"
+#include "store/tier_damage.h"
 
 #define LONG_ROW_BYTES (64u << 10)
 #define AHEAD_PAUSE_MS 1000
@@ -133,6 +134,9 @@ static void fetch_finished(struct work *work)
     if (!f->is_long || !f->ahead)
         fetch_fill(f);
     int st = f->st;
+    if (st == ST_CORRUPT && !f->cancelled && tier_damage_heals(e->tier->damage))
+        tier_damage_mark(e->tier->damage, f->key.partition,
+                         engine_part(e, f->key.partition)->pub.generation);
     list_init(&waits);
     if (!fetch_again(f))
         list_splice_back(&waits, &f->waits);

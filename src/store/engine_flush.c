@@ -82,7 +82,7 @@ static struct flush_watermark *take_watermarks(struct engine *e, size_t *ret_cou
             .counter = part->pub.counter,
             .stamp = part->pub.stamp,
             .judge_ms = part->pub.judge_ms,
-            .stale = part->forgetting,
+            .stale = part->forgetting || part->pub.unknown,
             .keeps = engine_keeps_deleted(e, (uint16_t)p),
         };
     }

@@ -9,9 +9,11 @@
 #include "base/status.h"
 #include "store/engine_export.h"
 #include "store/engine_private.h"
+#include "store/tier_damage.h"
 
-#define META_KEY         "installed"
-#define RECORD_BYTES_MAX (VALUE_BYTES_MAX + (1u << 20))
+#define META_KEY            "installed"
+#define RECORD_BYTES_MAX    (VALUE_BYTES_MAX + (1u << 20))
+#define GENERATIONS_BY_TIME 0xff000000u /* leaves room to count on */
 
 enum phase {
     FEED,   /* rows into the bulk */
@@ -151,6 +153,19 @@ static void feed_done(struct work *work)
     answer(x);
 }
 
+/* The generation of unknown rows is unknown too. The time in seconds is one that they don't have,
+ * so they need not be dropped before the new watermark is durable. */
+static uint32_t next_generation(struct engine *e, uint16_t partition)
+{
+    const struct engine_partition *p = &engine_part_use(e, partition)->pub;
+    const struct tier_damage *d = e->tier->damage;
+    uint32_t next = p->generation + 1,
+             below = d != NULL ? DAMAGE_GET(d->parts[partition].below) : 0;
+    if (p->unknown)
+        next = (uint32_t)(e->now_ms / 1000 % GENERATIONS_BY_TIME) + 1;
+    return below > next && below <= GENERATIONS_BY_TIME ? below : next;
+}
+
 static struct engine_install *create(struct engine *e, const uint16_t *partitions, size_t count,
                                      const struct engine_install_options *options)
 {
@@ -162,7 +177,7 @@ static struct engine_install *create(struct engine *e, const uint16_t *partition
     x->count = count;
     for (size_t i = 0; i < count; i++) {
         x->parts[i].partition = partitions[i];
-        x->parts[i].generation = engine_part_use(e, partitions[i])->pub.generation + 1;
+        x->parts[i].generation = next_generation(e, partitions[i]);
     }
     list_node_init(&x->link);
     return x;
@@ -255,6 +270,7 @@ static void switch_partition(struct engine *e, const struct flush_watermark *w)
         flush_forget_partition(&g->flush, w->partition);
     }
     part->pub.generation = w->generation;
+    part->pub.unknown = false;
     part->pub.index = part->pub.flushed_index = part->frozen_index = w->index;
     part->pub.unflushed_stamp = 0;
     part->pub.actor = w->actor;

@@ -52,12 +52,25 @@ static int find_used(struct engine *e)
     return st == ST_NOTFOUND || heals(e, st) ? 0 : st;
 }
 
+bool engine_partition_lost(struct engine *e, uint16_t partition)
+{
+    if (!tier_damage_heals(e->tier->damage))
+        return false;
+    struct engine_part *part = engine_part_use(e, partition);
+    part->pub.index = part->pub.flushed_index = part->frozen_index = 0;
+    part->tier_rows = part->unread = false;
+    part->pub.unknown = !PLANTED(unknown_rows_empty);
+    if (part->pub.unknown)
+        tier_damage_mark(e->tier->damage, partition, TIER_DAMAGE_CURRENT);
+    return true;
+}
+
 static int load_watermarks(struct engine *e)
 {
     for (unsigned p = e->options.shard; p < e->used; p += e->options.shards) {
         struct flush_watermark w;
         int st = flush_watermark_read(e->tier, (uint16_t)p, &w);
-        if (st == ST_NOTFOUND)
+        if (st == ST_NOTFOUND || (st == ST_CORRUPT && engine_partition_lost(e, (uint16_t)p)))
             continue;
         if (st != 0)
             return st;

@@ -297,6 +297,16 @@ static enum wire_refusal check_scrub_result(const struct raft_message *m)
     return m->scrub_result.index > RAFT_INDEX_MAX ? WIRE_REFUSED_INDEX : FINE;
 }
 
+static enum wire_refusal check_repair(const struct raft_message *m)
+{
+    const struct message_repair *r = &m->repair;
+    if (r->step > REPAIR_REFUSED || r->stream == 0)
+        return WIRE_REFUSED_VALUE;
+    bool sane =
+        r->index <= RAFT_INDEX_MAX && r->offset <= RAFT_INDEX_MAX && r->total <= RAFT_INDEX_MAX;
+    return sane ? FINE : WIRE_REFUSED_INDEX;
+}
+
 /* Bodies are checked by who they are for. */
 static enum wire_refusal check_ask(const struct raft_message *m)
 {

@@ -50,6 +50,16 @@ enum scrub_step {
     SCRUB_OVER = 3,  /* they are not needed any more */
 };
 
+enum repair_step {
+    REPAIR_WANT = 0,    /* to the donor: send what begins at `offset` */
+    REPAIR_REPORT = 1,  /* to a leader that is not the donor: the copy has got so far */
+    REPAIR_OVER = 2,    /* to both: the copy has ended, well or not */
+    REPAIR_ROWS = 3,    /* from the donor, like the next three */
+    REPAIR_LAST = 4,    /* the last rows */
+    REPAIR_WAIT = 5,    /* the rows will come */
+    REPAIR_REFUSED = 6, /* they will not */
+};
+
 enum script_ask { /* route/script_nodes.h */
                   SCRIPT_ASK_TEXT = 1,
                   SCRIPT_ASK_KNOWN = 2,
