@@ -1,6 +1,7 @@
 /* What Raft groups of real shards do while little goes wrong: sessions, reads,
  * clocks, snapshots, and disks that fail or fill up. */
 #include "group/group_barrier.h"
+#include "group/group_pins.h"
 #include "group/group_private.h"
 #include "group_rig.h"
 
@@ -539,7 +540,7 @@ static void test_slow_snapshot(void **state)
         groups_counters(host_of(&rig, i)->on.groups, &c);
         sent += c.snapshots_sent;
         for (unsigned g = 0; g < GROUPS; g++)
-            assert_true(group_snapshot_pinned(group_of(&rig, i, g)) == UINT64_MAX);
+            assert_true(group_pins_held(group_of(&rig, i, g)) == UINT64_MAX);
     }
     assert_int_equal(installed, GROUPS);
     assert_int_equal(sent, GROUPS);

@@ -339,6 +339,50 @@ static void test_long_entry_awaits_room(void **state)
     cluster_free(c);
 }
 
+/* A follower that can't apply makes room by dropping committed entries from memory. */
+static void test_spill_makes_room(void **state)
+{
+    struct cluster *c = cluster_new(3);
+    struct raft_entry entry;
+    elect(c, 1);
+    for (unsigned i = 0; i < 2; i++) {
+        propose_long(c, 2 * c->limits.uncommitted_bytes_max);
+        assert_int_equal(long_appends(c, false), 1);
+    }
+    uint64_t spilled = status(c, 3).last_index, applied = status(c, 3).applied;
+    assert_int_equal(spilled, status(c, 1).last_index - 1);
+    step(c, 3, (struct raft_event){.type = RAFT_SPILL, .spill = spilled - 1});
+    assert_int_equal(raft_entry(c->nodes[3].r, spilled, &entry), 0);
+    step(c, 3, (struct raft_event){.type = RAFT_SPILL, .spill = UINT64_MAX});
+    assert_int_equal(raft_entry(c->nodes[3].r, spilled, &entry), ST_NOTFOUND);
+    assert_int_equal(long_appends(c, false), 1);
+    assert_int_equal(status(c, 3).last_index, status(c, 1).last_index);
+    assert_int_equal(status(c, 3).applied, applied);
+    apply(c, 3);
+    assert_true(raft_has_room(c->nodes[3].r, 0));
+    cluster_free(c);
+}
+
+/* Only a follower can abstain. It then stands neither at a timeout nor when it is asked to. */
+static void test_abstain(void **state)
+{
+    struct cluster *c = cluster_new(2);
+    struct raft_event abstain = {.type = RAFT_ABSTAIN, .abstain = true};
+    elect(c, 1);
+    assert_int_equal(step(c, 1, abstain), ST_AGAIN);
+    assert_int_equal(step(c, 2, abstain), 0);
+    assert_int_equal(transfer(c, 1, 2), 0);
+    deliver(c);
+    stop(c, 1);
+    run_ms(c, 5 * ELECTION);
+    assert_int_equal(status(c, 2).role, RAFT_FOLLOWER);
+    abstain.abstain = false;
+    assert_int_equal(step(c, 2, abstain), 0);
+    run_ms(c, 5 * ELECTION);
+    assert_int_equal(status(c, 2).role, RAFT_PRECANDIDATE);
+    cluster_free(c);
+}
+
 /* What a deposed leader left is replaced, whole terms at a step (3.5). */
 static void test_conflict(void **state)
 {
@@ -713,6 +757,8 @@ int main(void)
         cmocka_unit_test(test_lost_last),
         cmocka_unit_test(test_probe_without_long_entry),
         cmocka_unit_test(test_long_entry_awaits_room),
+        cmocka_unit_test(test_spill_makes_room),
+        cmocka_unit_test(test_abstain),
         cmocka_unit_test(test_conflict),
         cmocka_unit_test(test_figure_8),
         cmocka_unit_test(test_commit_capped),

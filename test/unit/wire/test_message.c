@@ -76,7 +76,8 @@ static void test_names(void **state)
     assert_string_equal(message_name(29), "bind");
     assert_string_equal(message_name(30), "bound");
     assert_string_equal(message_name(48), "pulse");
-    assert_null(message_name(31));
+    assert_string_equal(message_name(31), "repair");
+    assert_null(message_name(34));
     assert_string_equal(wire_refusal_name(WIRE_REFUSED_DATA), "data");
 }
 
@@ -120,6 +121,25 @@ static void test_pulse_names_one_of_its_shards(void **state)
         assert_int_equal(out.len, 51);
         struct slice left = buffer_slice(&out);
         assert_int_equal(message_decode(&left, &m), shards == 3 ? 0 : ST_PROTOCOL);
+    }
+}
+
+static void test_repair_fields(void **state)
+{
+    const struct message_repair good = {
+        .step = REPAIR_REFUSED, .stream = 1, .index = RAFT_INDEX_MAX, .data = slice_str("rows")};
+    struct message_repair cases[] = {good, good, good, good, good, good};
+    cases[1].step++;
+    cases[2].stream = 0;
+    cases[3].index++;
+    cases[4].offset = cases[5].total = RAFT_INDEX_MAX + 1;
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        BUFFER_AUTO struct buffer out = {0};
+        struct raft_message m = {
+            .code = MESSAGE_REPAIR, .to = 1, .from = 2, .term = 1, .repair = cases[i]};
+        message_encode(&out, &m);
+        struct slice left = buffer_slice(&out);
+        assert_int_equal(message_decode(&left, &m), i == 0 ? 0 : ST_PROTOCOL);
     }
 }
 
@@ -371,7 +391,7 @@ static const struct CMUnitTest tests[] = {
     cmocka_unit_test(test_entries),     cmocka_unit_test(test_truncated),
     cmocka_unit_test(test_heads),       cmocka_unit_test(test_fields),
     cmocka_unit_test(test_bad_entries), cmocka_unit_test(test_unknown_code),
-    cmocka_unit_test(test_damaged),
+    cmocka_unit_test(test_damaged),     cmocka_unit_test(test_repair_fields),
 };
 
 int main(void)
