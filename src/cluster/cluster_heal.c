@@ -154,17 +154,23 @@ bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g)
     return any && cluster_lead_away(cs, g, &row.owners, 0);
 }
 
-/* If all others are damaged too, they take turns: each may serve what another can't. */
+static bool may_be_whole(const struct shard *s, const struct group *g, uint64_t node)
+{
+    return node != s->view->self && cluster_look_live(s->view, node) &&
+           !cluster_heal_said(s, group_id(g), node);
+}
+
+/* If all live owners are damaged, they take turns: each may serve what another can't. */
 static void hand_over(struct cluster_shard *cs, struct group *g, const struct ring_row *row)
 {
     const struct shard *s = cs->shard;
     struct node_heal *heal = &s->node->parts[group_id(g)].heal;
-    unsigned damaged = 1;
+    bool any_whole = false;
     if (cluster_lead_away(cs, g, &row->owners, 0))
         return;
     for (unsigned i = 0; i < row->owners.count; i++)
-        damaged += cluster_heal_said(s, group_id(g), row->owners.list[i].node);
-    if (damaged == row->owners.count && s->now_us >= heal->lead_us && group_transfer(g, 0) == 0)
+        any_whole |= may_be_whole(s, g, row->owners.list[i].node);
+    if (!any_whole && s->now_us >= heal->lead_us && group_transfer(g, 0) == 0)
         heal->lead_us = s->now_us + LEAD_US;
 }
 
@@ -181,8 +187,7 @@ static void repair(struct cluster_shard *cs, struct group *g)
         first++;
     for (unsigned i = 0; i < row.owners.count; i++) {
         const struct ring_replica *r = &row.owners.list[(first + attempts + i) % row.owners.count];
-        if (r->node != s->view->self && cluster_look_live(s->view, r->node) &&
-            knows_repair(s, r->node) && !cluster_heal_said(s, group_id(g), r->node)) {
+        if (may_be_whole(s, g, r->node) && knows_repair(s, r->node)) {
             group_repair_begin(g, r->id, r->node);
             return;
         }

@@ -29,8 +29,9 @@ static void report(struct cluster_shard *cs, unsigned place, const struct ring_r
         struct raft_status status;
         raft_status(r, &status);
         /* A newcomer that has not received anything yet knows no members. */
-        command.survey.usable =
-            raft_config(r)->count > 0 && holds_committed(r, &status, &row->survey);
+        command.survey.usable = raft_config(r)->count > 0 &&
+                                !engine_partition(cs->shard->engine, (uint16_t)place)->unknown &&
+                                holds_committed(r, &status, &row->survey);
         command.survey.term = status.term;
         command.survey.commit = status.commit;
         command.survey.commit_term = raft_term_at(r, status.commit);

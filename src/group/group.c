@@ -161,10 +161,11 @@ void group_stop(struct group *g, int st, const char *why)
 static void rewrite(struct group *g)
 {
     struct group_work *w = g->work;
-    uint64_t bytes = group_log_rewrite_bytes(&g->log, w->rewrite_lsn);
+    uint64_t bytes = group_log_rewrite_bytes(&g->log, w->rewrite_lsn, w->rewrite_index);
     if (!groups_room(g->of, bytes))
         return; /* looked at again at the next upkeep */
-    int st = group_log_rewrite(&g->log, &g->shard->batch, w->rewrite_lsn, &g->of->counters.copied);
+    int st = group_log_rewrite(&g->log, &g->shard->batch, w->rewrite_lsn, &w->rewrite_index,
+                               &g->of->counters.copied);
     if (st == 0)
         w->rewrite_lsn = 0;
     else if (st == ST_CORRUPT)

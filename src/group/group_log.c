@@ -570,10 +570,16 @@ uint64_t group_log_retain_lsn(struct group_log *log, uint64_t synced_lsn)
     return log->held_lsn;
 }
 
-uint64_t group_log_rewrite_bytes(const struct group_log *log, uint64_t lsn)
+/* That index, or the first entry's if it is higher. */
+static uint64_t from_first(const struct group_log *log, uint64_t index)
 {
-    for (uint32_t i = 0; i < group_log_count(log); i++) {
-        const struct group_log_entry *entry = nth(log, i);
+    return group_log_count(log) > 0 && log->entries->first > index ? log->entries->first : index;
+}
+
+uint64_t group_log_rewrite_bytes(const struct group_log *log, uint64_t lsn, uint64_t index)
+{
+    for (uint64_t i = from_first(log, index); group_log_holds(log, i); i++) {
+        const struct group_log_entry *entry = entry_at(log, i);
         if (entry->lsn != 0 && entry->lsn < lsn)
             return entry->bytes > GROUP_LOG_WINDOW_BYTES ? entry->bytes : GROUP_LOG_WINDOW_BYTES;
     }
@@ -582,7 +588,7 @@ uint64_t group_log_rewrite_bytes(const struct group_log *log, uint64_t lsn)
 }
 
 int group_log_rewrite(struct group_log *log, struct log_batch *batch, uint64_t lsn,
-                      uint64_t *inout_copied)
+                      uint64_t *inout_index, uint64_t *inout_copied)
 {
     if (log->state_lsn != 0 && log->state_lsn < lsn) {
         uint64_t vote = log->state.vote;
@@ -591,13 +597,11 @@ int group_log_rewrite(struct group_log *log, struct log_batch *batch, uint64_t l
         put_state(log, batch, 0);
         log->state.vote = vote;
     }
-    for (uint64_t i = group_log_count(log) > 0 ? log->entries->first : 0;
-         group_log_holds(log, i);) {
+    for (uint64_t i = from_first(log, *inout_index); group_log_holds(log, i); i++) {
         struct group_log_entry *entry = entry_at(log, i);
-        if (entry->lsn == 0 || entry->lsn >= lsn) {
-            i++;
+        *inout_index = i;
+        if (entry->lsn == 0 || entry->lsn >= lsn)
             continue;
-        }
         struct raft_entry read;
         unsigned count;
         int st = group_log_entries(log, i, group_log_last(log), GROUP_LOG_WINDOW_BYTES, &read, 1,
@@ -609,7 +613,6 @@ int group_log_rewrite(struct group_log *log, struct log_batch *batch, uint64_t l
         buffer_append_slice(out, read.data);
         CHECK(log_batch_end(batch) == 0);
         ++*inout_copied;
-        i++;
     }
     return 0;
 }

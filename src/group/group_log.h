@@ -165,8 +165,9 @@ void group_log_rest(struct group_log *log);
 /* The log below is not needed. synced_lsn: of the commit log now. */
 uint64_t group_log_retain_lsn(struct group_log *log, uint64_t synced_lsn);
 /* Writes forward what stands below lsn, a window at a time: ST_AGAIN when entries are being read
- * for it, to be called again until it returns 0. Copied entries are counted in *inout_copied. */
+ * for it, to be called again until it returns 0. It goes on at the entry *inout_index, which is 0
+ * at first. Copied entries are counted in *inout_copied. */
 int group_log_rewrite(struct group_log *log, struct log_batch *batch, uint64_t lsn,
-                      uint64_t *inout_copied);
+                      uint64_t *inout_index, uint64_t *inout_copied);
 /* At least so many bytes are written by the next such call; 0: nothing is to be written forward. */
-uint64_t group_log_rewrite_bytes(const struct group_log *log, uint64_t lsn);
+uint64_t group_log_rewrite_bytes(const struct group_log *log, uint64_t lsn, uint64_t index);

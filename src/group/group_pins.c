@@ -1,6 +1,7 @@
 #include "group/group_pins.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/planted.h"
 #include "node/timing.h"
@@ -12,10 +13,11 @@
 #define REPORT_US   (2 * SECOND_US)  /* a repair without a report for so long is over */
 #define SAMPLE_US   (SECOND_US / 4)  /* the shortest time over which a speed is taken */
 #define BURST_US    SECOND_US        /* writers may make up for a pause of that length */
-#define DEBT_US     (2 * SECOND_US)  /* the longest wait for one write, while budget is left */
+#define DEBT_US     (2 * SECOND_US)  /* the longest wait for one write, within twice the budget */
 #define RESERVE_S   5                /* the budget is planned to outlast the copy by so much */
 #define FLOOR_PART  4096             /* of the pool: the lowest rate of writes, a second */
 #define MEMORY_PART 16
+#define LEVEL_LOOKS 4 /* a follower that has what was committed so many looks ago is level */
 
 struct group_pin {
     uint64_t follower; /* 0: the place is free */
@@ -30,11 +32,11 @@ struct group_pin {
 struct group_pins {
     struct group_pin list[RAFT_MEMBERS_MAX];
     uint64_t term;
-    uint64_t commit;                  /* at the last look: a follower that has it is level */
+    uint64_t commits[LEVEL_LOOKS];    /* at the last looks, the oldest first */
     uint64_t flushed, kept_bytes;     /* the log has so much up to that index */
     uint64_t written, spent;          /* written: since the last look */
     uint64_t kept_share, spent_share; /* of the node's counters */
-    uint64_t rate, left;              /* of writes, 0: no limit; of the budget */
+    uint64_t rate;                    /* of writes; 0: no limit */
     uint64_t free_us, delayed_us;     /* writers may go on then; one last had to wait */
     bool hurry;
 };
@@ -125,7 +127,8 @@ static struct group_pin *pin_get(struct group *g, uint64_t follower)
         group_pins_end(g);
         group_rare(g)->pins = mem_zalloc(sizeof(struct group_pins));
         g->rare->pins->term = raft_term(g->raft);
-        g->rare->pins->commit = g->commit;
+        for (unsigned i = 0; i < LEVEL_LOOKS; i++)
+            g->rare->pins->commits[i] = g->commit;
     }
     struct group_pin *list = g->rare->pins->list, *spare = NULL;
     for (struct group_pin *pin = list; pin < list + RAFT_MEMBERS_MAX; pin++) {
@@ -203,6 +206,19 @@ static uint64_t pin_progress(struct group *g, struct group_pin *pin, uint64_t ma
     return c->kind == GROUP_COPY_LOG ? pin->taken : less(c->sent, was.sent);
 }
 
+/* Returns the lowest index behind which the entries up to `last` weigh no more than a group may
+ * always keep. */
+static uint64_t keep_floor(const struct group *g, uint64_t last)
+{
+    uint64_t weight = 0, each = entry_weight(g);
+    for (; last > g->log.state.base_index; last--) {
+        weight += group_log_entry(&g->log, last)->bytes + each;
+        if (weight > g->of->options.log_keep_bytes)
+            break;
+    }
+    return last;
+}
+
 static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *pin)
 {
     const struct node *node = g->shard->node;
@@ -221,7 +237,8 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     bool waits = x.waits || (c->total != 0 && c->sent == c->total);
     c->moves = now_us < heard_us + timing_wait_us(node, HEARD_US) &&
                now_us < pin->moved_us + (waits ? HOLD_US : STILL_US);
-    if (!copies && match >= ps->commit) {
+    /* A follower that only answers late lacks little once the writers are slow enough. */
+    if (!copies && (match >= ps->commits[0] || (c->moves && match >= keep_floor(g, g->commit)))) {
         pin->catches_up = false;
         c->attempt = 0;
     } else if (copies || (done > 0 && match < ps->flushed && pooled_weight(g, ps) > 0)) {
@@ -234,7 +251,7 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     if (PLANTED(pin_ends_early) && !copies)
         pin->holds = pin->catches_up = false;
     if (PLANTED(pin_paces_for_still))
-        c->moves = pin->holds = pin->catches_up = match < ps->commit;
+        c->moves = pin->holds = pin->catches_up = match < ps->commits[0];
 }
 
 /* --- writers --- */
@@ -252,6 +269,12 @@ static uint64_t pin_rate(const struct group_pin *pin, uint64_t left)
     return left / (copy_s + RESERVE_S);
 }
 
+static void debt_limit(const struct group *g, struct group_pins *ps)
+{
+    if (ps->spent + ps->written < 2 * g->of->options.log_pool_bytes)
+        ps->free_us = least(ps->free_us, g->shard->now_us + DEBT_US);
+}
+
 static void pace(struct group *g, struct group_pins *ps)
 {
     uint64_t pool = g->of->options.log_pool_bytes, now_us = g->shard->now_us;
@@ -264,15 +287,16 @@ static void pace(struct group *g, struct group_pins *ps)
     }
     ps->spent = less(ps->spent + ps->written, taken / 2);
     ps->written = 0;
-    ps->left = less(pool, group_pins_share(&g->shard->node->log_spent, &ps->spent_share,
-                                           paces ? ps->spent : 0));
+    uint64_t left = less(pool, group_pins_share(&g->shard->node->log_spent, &ps->spent_share,
+                                                paces ? ps->spent : 0));
     for (const struct group_pin *pin = ps->list; pin < end; pin++)
-        rate = pin_paces(pin) ? least(rate, pin_rate(pin, ps->left)) : rate;
+        rate = pin_paces(pin) ? least(rate, pin_rate(pin, left)) : rate;
     rate = paces ? rate + pool / FLOOR_PART + 1 : 0;
     if (rate == 0)
         ps->free_us = 0;
     else if (ps->free_us > now_us)
         ps->free_us = now_us + scaled(ps->free_us - now_us, ps->rate, rate);
+    debt_limit(g, ps);
     ps->hurry &= paces;
     ps->rate = rate;
 }
@@ -288,8 +312,7 @@ void group_pins_wrote(struct group *g, uint64_t bytes, bool new_entry)
         return;
     ps->free_us = now_us - least(less(now_us, ps->free_us), BURST_US) + less(ps->free_us, now_us);
     ps->free_us += scaled(weight, SECOND_US, ps->rate);
-    if (ps->left > ps->written)
-        ps->free_us = least(ps->free_us, now_us + DEBT_US);
+    debt_limit(g, ps);
     ps->hurry |= ps->free_us + BURST_US / 2 > now_us;
 }
 
@@ -346,7 +369,8 @@ uint64_t group_pins_look(struct group *g)
         needed |= pin->catches_up;
     }
     if (ps != NULL && needed) {
-        ps->commit = g->commit;
+        memmove(ps->commits, ps->commits + 1, (LEVEL_LOOKS - 1) * sizeof(*ps->commits));
+        ps->commits[LEVEL_LOOKS - 1] = g->commit;
         pace(g, ps);
     } else {
         group_pins_end(g);
@@ -375,13 +399,7 @@ uint64_t group_pins_overflow(struct group *g)
     uint64_t pool = node_disk_short(g->shard->node) ? 0 : g->of->options.log_pool_bytes;
     if (ps == NULL || charge(g, ps) <= pool || ps->kept_share == 0)
         return 0;
-    uint64_t floor = ps->flushed, weight = 0, each = entry_weight(g);
-    for (; floor > g->log.state.base_index; floor--) {
-        weight += group_log_entry(&g->log, floor)->bytes + each;
-        if (weight > g->of->options.log_keep_bytes)
-            break;
-    }
-    return least(floor, group_pins_held(g));
+    return least(keep_floor(g, ps->flushed), group_pins_held(g));
 }
 
 void group_pins_dropped(struct group *g, uint64_t bytes)

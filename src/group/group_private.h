@@ -96,6 +96,7 @@ struct group_work {
     uint64_t clock_refused_us; /* a time could not be proposed then */
     uint64_t hand_us;          /* leadership is handed on no sooner: group_clock_hand_on() */
     uint64_t rewrite_lsn;      /* the log is being written forward up to there; 0: it is not */
+    uint64_t rewrite_index;    /* entries below it are done */
     struct group_large large;
 
     /* reads */
@@ -116,6 +117,7 @@ struct group_rare {
     struct group_export *exports[GROUP_EXPORTS_MAX];
     struct group_pins *pins;
     struct group_install *install;
+    uint64_t install_from_us; /* after a failure: no chunk is taken before */
     struct group_repair *repair;
     struct group_scrub *scrub;
 };
@@ -524,6 +526,9 @@ void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offs
 void group_rows_finish(struct engine_install *rows, uint64_t index, uint64_t index_term,
                        const struct raft_config *config);
 void group_rows_replaced(struct group *g, uint64_t index);
+/* The pause after this node has failed to store a copy. The next may fail too, and slows writers.
+ */
+uint64_t group_rows_pause_us(const struct group *g, uint64_t began_us);
 
 void group_snapshot_store(struct group *g, uint64_t from, const struct raft_snapshot_chunk *chunk);
 /* These cover exports and repairs, too. */

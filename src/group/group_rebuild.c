@@ -4,13 +4,15 @@
 
 #include "base/logger.h"
 #include "base/status.h"
-#include "group/group_private.h"
+#include "group/group_repair.h"
 
 int group_fence(struct group *g, uint64_t id)
 {
     uint64_t former = g->log.state.replica;
     if (!groups_room(g->of, 0))
         return ST_NOSPACE;
+    if (!group_repair_yields(g))
+        return ST_AGAIN;       /* its rows may be of entries that the rebuild gives up */
     g->log.state.replica = id; /* the step writes the state */
     int st = group_step(g, &(struct raft_event){.type = RAFT_FENCE, .fence_id = id});
     if (st != 0)

@@ -9,7 +9,7 @@
 #include "group/group_pins.h"
 #include "node/timing.h"
 
-#define COPIES_MAX     32       /* of a shard; a blocked replica does not wait for a place */
+#define COPIES_MAX     16       /* of a shard; a blocked replica does not wait for a place */
 #define ASK_AGAIN_US   400000   /* without an answer */
 #define SILENCE_US     5000000  /* then the donor is given up */
 #define RETRY_US       1000000  /* after a failure of the donor */
@@ -37,7 +37,7 @@ struct group_repair {
     uint64_t donor, donor_node, stream;
     uint64_t floor, index; /* A and S; index 0: not known yet */
     uint64_t offset, total;
-    uint64_t asked_us, heard_us;
+    uint64_t began_us, asked_us, heard_us;
     struct engine_install *rows;
     int st; /* of its last step */
     bool last, yields;
@@ -168,7 +168,8 @@ static void copy_fail(struct group_repair *x, const char *why, int own_st)
                           : "check this node's disk: it needs space for a second copy of the "
                             "partition. It is tried again");
     x->error = own_st;
-    copy_end(x, own_st == 0 ? RETRY_US : RETRY_LOCAL_US);
+    copy_end(x,
+             own_st == 0 ? RETRY_US : RETRY_LOCAL_US + group_rows_pause_us(x->group, x->began_us));
 }
 
 bool group_repair_due(const struct group *g, uint32_t *ret_attempts)
@@ -193,7 +194,7 @@ void group_repair_begin(struct group *g, uint64_t donor, uint64_t donor_node)
     x->donor_node = donor_node;
     x->stream = g->shard->env->ops->random(g->shard->env) | 1;
     x->floor = PLANTED(repair_takes_older_rows) ? 0 : g->applied;
-    x->heard_us = g->shard->now_us;
+    x->began_us = x->heard_us = g->shard->now_us;
     ask(x);
     tell_leader(x, REPAIR_REPORT);
 }
@@ -268,6 +269,11 @@ static int abstain(struct group *g, bool abstains)
 static void swap_begin(struct group *g, struct group_repair *x)
 {
     struct raft_config config;
+    if (g->leads &&
+        group_transfer(g, 0) == ST_INVALID) { /* even a poor heir serves, and this not */
+        copy_fail(x, "this replica is the only voter", 0);
+        return;
+    }
     if (g->commit < x->index ||
         (x->index > g->log.state.base_index && group_log_entry(&g->log, x->index)->lsn == 0) ||
         abstain(g, true) != 0)
@@ -359,7 +365,8 @@ static void spill(struct group *g, struct group_repair *x)
     /* The copy can't end without the entries up to S, nor before a leader has committed one of its
      * own. */
     bool needed = g->commit < x->index || group_log_term(&g->log, g->commit) != raft_term(g->raft);
-    if (pauses && (needed || kept < 2 * g->of->options.log_pool_bytes))
+    bool room = kept < 2 * g->of->options.log_pool_bytes && !node_disk_short(g->shard->node);
+    if (pauses && (needed || room))
         x->paused_commit = g->commit;
     if (weight != 0 && !PLANTED(repair_stops_acknowledging))
         group_step(g, &(struct raft_event){.type = RAFT_SPILL, .spill = backlog_end(g, x)});

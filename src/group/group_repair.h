@@ -17,7 +17,7 @@
  *
  * A replica that applies nothing goes on acknowledging. Its committed entries leave memory, and are
  * read back later. They count towards the node's pool (group/group_pins.h), and at twice the pool
- * it takes no more. Its REPORTs make the leader slow the writers before that. */
+ * it takes no more. While its REPORTs show progress, the leader slows the writers to avoid that. */
 #pragma once
 
 #include "group/group_heal.h"
@@ -29,7 +29,7 @@ bool group_repair_pauses(const struct group *g); /* it is blocked, or copies */
 bool group_repair_holds(const struct group *g);  /* and is not to try the next entry again now */
 bool group_repair_swaps(const struct group *g);
 int group_repair_error(const struct group *g);
-/* A snapshot comes. Returns false if the copy has yet to end: the chunk must come again. */
+/* Ends the copy, for a snapshot or a rebuild. Returns false if that takes a while: ask again. */
 bool group_repair_yields(struct group *g);
 void group_repair_replaced(struct group *g); /* the rows were, by a repair or a snapshot */
 

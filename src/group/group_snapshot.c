@@ -16,12 +16,15 @@
 
 #define META_FORMAT     1
 #define META_HEAD_BYTES (1 + 8 + 8)
+#define PAUSE_TIMES     4 /* the duration of a copy that has failed */
+#define PAUSE_US_MAX    600000000
 
 struct group_install {
     struct group *group;
     struct engine_install *rows;
     uint64_t from, stream, index, index_term;
     struct raft_config config;
+    uint64_t began_us;
     uint64_t offset, feeding; /* taken so far; bytes of the chunk being fed */
     bool last, finishing;
     bool answer, over; /* tell the core; over: then forget it */
@@ -71,6 +74,12 @@ void group_rows_replaced(struct group *g, uint64_t index)
     group_rows_loaded(g);
 }
 
+uint64_t group_rows_pause_us(const struct group *g, uint64_t began_us)
+{
+    uint64_t pause_us = PAUSE_TIMES * (g->shard->now_us - began_us);
+    return pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX;
+}
+
 /* The rows are those of the snapshot from now on, and so is the log. */
 static void installed(struct group *g, struct group_install *x)
 {
@@ -96,11 +105,12 @@ static void install_step(struct engine_install *rows, int st)
     struct group *g = x->group;
     bool finished = x->finishing;
     x->finishing = false;
-    if (g->rare == NULL || g->rare->install != x || g->state != GROUP_RUNNING || g->doomed)
+    if (g->rare == NULL || g->rare->install != x || g->state != GROUP_RUNNING || g->doomed) {
         tell(x, SNAPSHOT_REFUSED, true);
-    else if (st != 0)
+    } else if (st != 0) {
+        g->rare->install_from_us = g->shard->now_us + group_rows_pause_us(g, x->began_us);
         tell(x, SNAPSHOT_REFUSED, true);
-    else if (finished) {
+    } else if (finished) {
         installed(g, x);
         tell(x, SNAPSHOT_INSTALLED, true);
     } else {
@@ -123,6 +133,7 @@ static struct group_install *install_create(struct group *g, uint64_t from,
         .index = chunk->index,
         .index_term = chunk->index_term,
         .config = chunk->config,
+        .began_us = g->shard->now_us,
     };
     const struct engine_install_options options = {
         .partition = g->partition,
@@ -158,8 +169,9 @@ void group_snapshot_store(struct group *g, uint64_t from, const struct raft_snap
         x = g->rare->install = install_create(g, from, chunk);
     x->from = from;
     if (engine_install_busy(x->rows))
-        return;                    /* a chunk sent twice: the first one is answered */
-    if (!group_repair_yields(g)) { /* both would write the next generation */
+        return; /* a chunk sent twice: the first one is answered */
+    /* A repair would write the same generation. */
+    if (g->shard->now_us < g->rare->install_from_us || !group_repair_yields(g)) {
         tell(x, SNAPSHOT_WANTED, true);
         return;
     }
@@ -225,7 +237,8 @@ bool group_snapshot_rests(const struct group *g)
     for (unsigned i = 0; i < GROUP_EXPORTS_MAX; i++)
         if (r->exports[i] != NULL)
             return false;
-    return r->install == NULL && r->repair == NULL && r->pins == NULL;
+    return r->install == NULL && r->repair == NULL && r->pins == NULL &&
+           g->shard->now_us >= r->install_from_us;
 }
 
 bool group_snapshot_busy(const struct group *g)

@@ -102,8 +102,8 @@ static int open_installed(struct group *g)
     if (group_engine_partition(g)->unknown)
         return 0;
     int st = group_snapshot_meta(g, &meta, &config);
-    if (st == ST_NOTFOUND ||
-        (st == ST_CORRUPT && engine_partition_lost(g->shard->engine, g->partition)))
+    if (st == ST_NOTFOUND || (st == ST_CORRUPT && g->of->anew == 0 &&
+                              engine_partition_lost(g->shard->engine, g->partition)))
         return 0;
     if (st != 0 || meta.base_index <= g->log.state.base_index)
         return st;

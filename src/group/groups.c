@@ -12,6 +12,7 @@
 #include "node/busy.h"
 #include "node/node.h"
 #include "node/timing.h"
+#include "store/tier_damage.h"
 
 #define PASSES_MAX       32      /* of a turn; what is left is for the next one */
 #define UPKEEP_US        500000  /* compaction and the like */
@@ -161,8 +162,22 @@ void groups_set_anew(struct groups *gs, uint64_t replicas)
     gs->anew = replicas;
 }
 
+/* A cluster that begins from this node has no other copy to heal from. */
+static bool anew_lacks_rows(const struct groups *gs)
+{
+    const struct shard *s = gs->shard;
+    const struct tier_damage *d = s->node->damage;
+    for (unsigned p = s->id; gs->anew != 0 && d != NULL && p < s->node->places;
+         p += s->node->shards)
+        if (DAMAGE_GET(d->parts[p].below) != 0 && engine_partition(s->engine, (uint16_t)p)->unknown)
+            return true;
+    return false;
+}
+
 int groups_recover(struct groups *gs)
 {
+    if (anew_lacks_rows(gs))
+        return ST_CORRUPT;
     quorums_recover(gs);
     for (unsigned i = gs->count; i-- > 0;) {
         struct group *g = gs->sorted[i];

@@ -101,7 +101,7 @@ static bool rewrite_ends(struct groups *gs)
     void *found;
     while (map64_next(gs->gone, &at, &group, &found)) {
         struct groups_end *end = found;
-        if (group_log_rewrite_bytes(&end->log, gs->rewrite_lsn) == 0 || !end_counts(gs, group))
+        if (group_log_rewrite_bytes(&end->log, gs->rewrite_lsn, 0) == 0 || !end_counts(gs, group))
             continue;
         if (!groups_room(gs, 0))
             return false;
@@ -125,9 +125,10 @@ void groups_rewrite_next(struct groups *gs)
             return;
         }
         group_forget_below(g, gs->rewrite_lsn);
-        if (group_log_rewrite_bytes(&g->log, gs->rewrite_lsn) == 0)
+        if (group_log_rewrite_bytes(&g->log, gs->rewrite_lsn, 0) == 0)
             continue;
         group_awake(g)->rewrite_lsn = gs->rewrite_lsn;
+        g->work->rewrite_index = 0;
         gs->rewrite_group = g->id;
         groups_busy(gs, g);
     }

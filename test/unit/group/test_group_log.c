@@ -231,9 +231,9 @@ static void finish_work(struct rig *r)
 
 static void step_rewrite(struct rig *r)
 {
-    uint64_t lsn = log_end_lsn(r->log) - prng_below(&r->prng, 40000);
+    uint64_t lsn = log_end_lsn(r->log) - prng_below(&r->prng, 40000), index = 0;
     for (unsigned i = 0; i < 3; i++) { /* or not to the end */
-        int st = group_log_rewrite(&r->glog, &r->batch, lsn, &r->copied);
+        int st = group_log_rewrite(&r->glog, &r->batch, lsn, &index, &r->copied);
         r->copies += log_batch_bytes(&r->batch) > 0;
         write_batch(r, false);
         if (st == 0)
