@@ -273,7 +273,7 @@ void raft_app_request(struct raft_app *a, unsigned from, struct slice bytes)
     list_push_back(&a->requests, &q->link);
     int st = ask(q, g, bytes);
     if (st < 0)
-        answer(q, st == ST_LIMIT ? REPLY_BUSY : REPLY_ELSEWHERE, 0, 0);
+        answer(q, st == ST_LIMIT || st == ST_AGAIN ? REPLY_BUSY : REPLY_ELSEWHERE, 0, 0);
 }
 
 void raft_app_requests_end(struct raft_app *a)

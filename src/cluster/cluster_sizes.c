@@ -290,17 +290,23 @@ static bool scrubs_here(const struct node_part *part)
     return get(&part->led) || get(&part->scrub_leads);
 }
 
-static unsigned put_wanted(const struct node *node, struct buffer *out)
+/* A request from here is repeated until the leader no longer takes it for a late repeat of an
+ * earlier one. */
+static unsigned put_wanted(const struct cluster *c, struct buffer *out)
 {
+    const struct node *node = c->shard->node;
     unsigned count = 0;
     size_t at = out->len;
     buffer_append_u16(out, 0);
     for (unsigned p = 0; p < node->places; p++) {
         struct node_part *part = &node->parts[p];
         uint64_t times = get(&part->scrub_wanted);
-        if (times == 0 || scrubs_here(part))
+        uint64_t asked_ms = get(&part->scrub_asked_ms);
+        bool unanswered =
+            asked_ms > get(&part->scrub_ms) && c->shard->now_ms - asked_ms < 2 * SCRUB_LATELY_MS;
+        if ((times == 0 && !unanswered) || scrubs_here(part))
             continue;
-        set(&part->scrub_wanted, times - 1);
+        set(&part->scrub_wanted, times - (times > 0));
         buffer_append_u16(out, (uint16_t)p);
         count++;
     }
@@ -392,7 +398,7 @@ void cluster_sizes_turn(struct cluster *c)
     }
     said += put_moves(c->shard->node, &body);
     said += put_scrubs(c, all, &body);
-    said += put_wanted(c->shard->node, &body);
+    said += put_wanted(c, &body);
     said += put_leaderless(c, &body);
     said += put_late(c, all, &body);
     said += cluster_lags_put(c, &body);

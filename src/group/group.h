@@ -104,8 +104,8 @@ struct group_proposal {
     size_t result_at, result_len;
 };
 
-/* The command becomes part of this turn's entry. ST_CLOSED, ST_LIMIT (too large, or memory is full
- * until more is flushed), ST_AGAIN: refused, done will not be called. */
+/* The command becomes part of this turn's entry. ST_CLOSED, ST_LIMIT (too large), ST_AGAIN (such
+ * as while memory is full until more is flushed): refused, done will not be called. */
 int group_propose(struct group *g, struct group_proposal *p, struct slice command);
 /* The time that an entry proposed now would get, by which rows live or are over. */
 uint64_t group_now_ms(const struct group *g);

@@ -49,8 +49,10 @@ int group_propose(struct group *g, struct group_proposal *p, struct slice comman
 {
     if (!g->leads || g->state != GROUP_RUNNING || g->doomed)
         return ST_CLOSED;
-    if (command.len > GROUP_COMMAND_BYTES_MAX || shard_pressure_status(g->shard) != 0)
+    if (command.len > GROUP_COMMAND_BYTES_MAX)
         return ST_LIMIT;
+    if (shard_pressure_status(g->shard) != 0)
+        return ST_AGAIN;
     if (unlikely(g->rare != NULL) && group_repair_pauses(g))
         return ST_AGAIN; /* it is about to hand over, and would not learn the result */
     struct group_work *w = group_awake(g);
