@@ -27,6 +27,14 @@ def run(*command):
         raise Skip("%s: %s" % (" ".join(command), result.stderr.strip() or result.returncode))
 
 
+def flip_bytes(path, rng, count):
+    """Damages the rows of a table or blob file. Its last tenth, which has a table's index and footer, stays intact."""
+    with open(path, "r+b") as file:
+        data = file.read()
+        for at in rng.sample(range(len(data) * 9 // 10), count):
+            os.pwrite(file.fileno(), bytes([data[at] ^ 0xff]), at)
+
+
 def need(*programs):
     if os.geteuid() != 0:
         raise Skip("needs root")
