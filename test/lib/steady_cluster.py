@@ -1,0 +1,161 @@
+"""A cluster whose clients (steady_load.py) never stop. Each wait for it also fails as soon as a client has found a wrong answer, or stalls."""
+
+import collections
+import contextlib
+import os
+import re
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import program
+from cluster import Cluster, fields
+from report import WAIT_S, Failure, check, check_equal
+from steady_load import Rows
+
+REPLICAS = 3
+STALL_S = 30  # a client whose requests fail or hang for so long has stalled
+LEVEL_S = 3  # replicas are level if a write reaches all of them in this time
+MARKS = 100  # keys: enough for some in each partition
+LOOK_S = 0.2  # between looks at the cluster, which take processor time from it
+ERRORS_SHOWN = 4  # kinds, for each step
+PACE = 1 / 3  # of what the cluster can take
+
+
+class SteadyCluster(Cluster):
+    """`step_s`: the longest that any wait may take."""
+
+    def __init__(self, nodes, extra, step_s=WAIT_S):
+        self.step_s = step_s
+        self.clients = []
+        self.marks = 0
+        self.making = threading.Lock()
+        super().__init__(nodes, extra=extra)
+
+    def make(self, extra=()):
+        with self.making:  # steps that overlap may both add a node
+            return super().make(extra)
+
+    def until(self, what, ready, seconds=None):
+        def look():
+            return self._trouble() or ready() or time.sleep(LOOK_S)
+
+        super().until(what, look, seconds or self.step_s)
+        if trouble := self._trouble():
+            raise Failure("%s\nwhile waiting for: %s\n%s" % (trouble, what, self.describe()))
+
+    def _trouble(self):
+        for client in self.clients:
+            if client.crash:
+                return "client %s: %s: %s" % (client.name, type(client.crash).__name__, client.crash)
+            if client.waiting_s() > STALL_S:
+                return "client %s has completed nothing for %d s; its last errors: %s" % (client.name, STALL_S, client.errors[-2:])
+        return None
+
+    def describe(self):
+        """Returns the head of each node's `torc status`. All of it, the moves and INFO are stored beside the node's log."""
+        parts = []
+        for node in (self.nodes[i] for i in self.alive()):
+            said = [program.Client(node)("--timeout", "5s", *words) for words in (["status"], ["cluster", "moves"], ["INFO", "everything"])]
+            texts = [result.out.decode() + result.err for result in said]
+            with open(os.path.splitext(node.log_path)[0] + ".status", "w") as file:
+                file.write("\n".join(texts))
+            parts.append("--- n%d\n%s" % (node.index + 1, texts[0].partition("\n\n")[0]))
+        return "\n".join(parts)
+
+    # --- the clients ---
+
+    def fill(self):
+        """Each writer of rows does its first cycle, before the clients start."""
+        def cycle(client):
+            with client.connect() as conn:
+                while len(client.waits) < client.cycle:
+                    client.step(conn)
+                    check(client.waiting_s() < STALL_S, "%s can't write: %s", client.name, client.errors[-2:])
+
+        with ThreadPoolExecutor(len(self.clients)) as pool:
+            list(pool.map(cycle, [client for client in self.clients if isinstance(client, Rows)]))
+
+    def find_pace(self, seconds):
+        """Measures the clients while they all go as fast as they can, and slows each to PACE of its rate."""
+        begin, before = time.monotonic(), [len(client.waits) for client in self.clients]
+        self.until("the end of the measurement", lambda: time.monotonic() > begin + seconds)
+        self.wait_served()
+        for client, steps in zip(self.clients, before):
+            client.keep_pace(PACE * (len(client.waits) - steps) / (time.monotonic() - begin))
+
+    def wait_served(self):
+        before = {client: len(client.waits) for client in self.clients if client.thread.is_alive()}
+        self.until("a success of each client", lambda: all(len(client.waits) > steps for client, steps in before.items()))
+
+    def written_bytes(self, *keyspaces):
+        return sum(client.written_bytes for client in self.clients if not keyspaces or client.keyspace.name in keyspaces)
+
+    @contextlib.contextmanager
+    def step(self, name):
+        """Prints how long the block took, and what the clients saw of it. Each must complete a request after it."""
+        begin, written = time.monotonic(), self.written_bytes()
+        before = [len(client.waits) for client in self.clients]
+        try:
+            yield
+            self.wait_served()
+        except Exception as error:
+            error.add_note("in the step `%s`, after %.0f s" % (name, time.monotonic() - begin))
+            raise
+        finally:
+            took_s = time.monotonic() - begin
+            wait_s, who = max((max([client.waiting_s(), *client.waits[steps:]]), client.name) for client, steps in zip(self.clients, before))
+            print("     %s %-26s %6.1f s, %5.1f MB/s written, longest wait %5.2f s (%s)" % (
+                time.strftime("%H:%M:%S", time.gmtime()), name, took_s, (self.written_bytes() - written) / took_s / 1e6, wait_s, who))
+            errors = [re.sub(r"\d+", "N", text) for client in self.clients for at, text in list(client.errors) if at > begin]
+            for text, count in collections.Counter(errors).most_common(ERRORS_SHOWN):
+                print("%16d x %.120s" % (count, text))
+            sys.stdout.flush()
+
+    # --- the replicas ---
+
+    def wait_well(self):
+        """All nodes that run say `ok`, nothing moves, and the replicas are level."""
+        def well():
+            return self.formed() and all(self.status(i)[b"health"] == b"ok" and self.nothing_moves(i) for i in self.alive())
+
+        self.until("health ok at all nodes, and no moves", well)
+        self.until("level replicas", lambda: self.is_level() and well())
+
+    def is_level(self):
+        """Writes marks to all partitions. A replica that has them has applied all earlier writes of a strong keyspace; in a quorum
+        keyspace, health says whether one lacks some."""
+        self.marks += 1
+        mark, keys = b"%d" % self.marks, ["mark:%d" % n for n in range(MARKS)]
+
+        def replies(i, keyspace, commands):
+            with self.conn(i) as conn:
+                conn.must("KEYSPACE", "USE", keyspace)
+                return conn.pipeline(commands)
+
+        def copies(keyspace):
+            held = [replies(i, keyspace, [("AT", "LOCAL", "GET", key) for key in keys]) for i in self.alive()]
+            return min(values.count(mark) for values in zip(*held))
+
+        for keyspace in sorted({client.keyspace.name for client in self.clients}):
+            replies(self.alive()[0], keyspace, [("SET", key, mark) for key in keys])
+            deadline = time.monotonic() + LEVEL_S
+            while copies(keyspace) < REPLICAS:
+                if time.monotonic() > deadline:
+                    return False
+                time.sleep(LOOK_S)
+        return True
+
+    def check_replicas_equal(self):
+        i = self.alive()[0]
+        self.replies(i, [("CLUSTER", "SET", "scrub-rate-bytes", 0), ("CLUSTER", "SCRUB", "ALL")])
+        self.until("the scrub", lambda: fields(self.call(i, "CLUSTER", "SCRUB"))[b"asked_for"] == 0)
+        scrub = fields(self.call(i, "CLUSTER", "SCRUB"))
+        check_equal((scrub[b"compared"], scrub[b"differing"]), (scrub[b"partitions"], []), "partitions that were compared, and that differ")
+        self.check_none_differed()
+
+    def check_none_differed(self):
+        """A scrub repairs what differs, so the logs must show that no earlier one had to."""
+        check_equal([line for node in self.nodes for line in re.findall(r".* scrub_(?:differs|unjudged) .*", node.log_text())], [],
+                    "differences that a scrub has logged")
