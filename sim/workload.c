@@ -10,6 +10,7 @@
 #include "sim/cluster/queue_workload.h"
 #include "sim/cluster/quorum_workload.h"
 #include "sim/cluster/rebuild_workload.h"
+#include "sim/cluster/recovery_workload.h"
 #include "sim/cluster/reshard_drills.h"
 #include "sim/cluster/reshard_workload.h"
 #include "sim/cluster/tracking_workload.h"
@@ -19,32 +20,15 @@
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {
-    &workload_toy,
-    &workload_canary,
-    &workload_raft,
-    &workload_cluster,
-    &workload_scrub,
-    &workload_backup,
-    &workload_lives,
-    &workload_quorum,
-    &workload_replica,
-    &workload_drills,
-    &workload_keys,
-    &workload_single,
-    &workload_rebuild,
-    &workload_queue,
-    &workload_siblings,
-    &workload_etcd,
-    &workload_feed,
-    &workload_limits,
-    &workload_busy,
-    &workload_home,
-    &workload_atomic,
-    &workload_reshard,
-    &workload_reshard_drills,
-    &workload_tracking,
-    &workload_deferred,
-    NULL,
+    &workload_toy,      &workload_canary,         &workload_raft,
+    &workload_cluster,  &workload_scrub,          &workload_backup,
+    &workload_lives,    &workload_quorum,         &workload_replica,
+    &workload_drills,   &workload_keys,           &workload_single,
+    &workload_rebuild,  &workload_queue,          &workload_siblings,
+    &workload_etcd,     &workload_feed,           &workload_limits,
+    &workload_busy,     &workload_home,           &workload_atomic,
+    &workload_reshard,  &workload_reshard_drills, &workload_tracking,
+    &workload_deferred, &workload_recovery,       NULL,
 };
 
 const struct workload *workload_find(const char *name)

@@ -20,11 +20,13 @@
 #include "sim/cluster/cluster_parts.h"
 #include "sim/cluster/cluster_watch.h"
 #include "sim/cluster/reshard_watch.h"
+#include "sim/world/tier.h"
 #include "store/engine_limit.h"
 #include "store/tier.h"
 #include "wire/version.h"
 
 #define META_KEYSPACES "keyspaces" /* as in run/server_recover.c */
+#define SCAN_EVERY_S   4           /* on average, a compaction reads all rows so often */
 
 /* --- hooks --- */
 
@@ -166,7 +168,7 @@ static int make_cluster(struct cluster_host *h)
         .weight = 100,
         .version_min = 1,
         .version_max = 1,
-        .features = wire_versions.features,
+        .features = wire_versions.features & ~s->unannounced[id],
         .expect = s->expect[id],
         .founding = s->founding[id],
         .join = s->join[id],
@@ -187,7 +189,7 @@ static int make_engine(struct cluster_host *h, unsigned i)
         .partitions = (uint16_t)h->node->places,
         .table_bytes = 64 << 20,
         .cache_bytes = h->sim->cache_bytes != 0 ? h->sim->cache_bytes : 4 << 20,
-        .log_bytes = 1 << 30,
+        .log_bytes = h->sim->log_bytes_max != 0 ? h->sim->log_bytes_max / 2 : 1 << 30,
         .ordered_idle_ms = 1000,
         .hash_seed = 5,
     };
@@ -220,6 +222,8 @@ static int make_groups(struct cluster_host *h, struct cluster_part *part)
         .limits = limits,
         .log_keep_bytes = h->sim->log_keep_bytes,
     };
+    if (h->sim->uncommitted_bytes_max != 0)
+        options.limits.uncommitted_bytes_max = h->sim->uncommitted_bytes_max;
     return groups_create(&options, &part->groups);
 }
 
@@ -283,6 +287,7 @@ static int host_start(struct process *p)
     process_env(p)->ops = &h->tapped;
     h->settings = settings_new();
     h->settings->debug_tiny_nodes = h->sim->tiny_nodes;
+    h->settings->log_bytes_max = (int64_t)h->sim->log_bytes_max;
     if (h->sim->limits.value_bytes != 0) {
         h->settings->value_bytes_max = h->sim->limits.value_bytes;
         h->settings->cluster_command_bytes_max = h->sim->limits.command_bytes;
@@ -312,6 +317,9 @@ static int host_start(struct process *p)
     int st = node_create(&node, &h->node);
     if (st != 0)
         return st;
+    if (h->sim->heals)
+        tier_model_heals(process_tier_model(p), h->sim->cluster[process_id(p)] != 0);
+    h->node->damage = process_tier(p)->damage;
     if (h->sim->limits.command_bytes != 0) {
         h->node->large.above_bytes = h->sim->limits.command_bytes / 8;
         h->tapped.backlog = tapped_backlog;
@@ -493,6 +501,18 @@ static bool keyspaces_stored(struct cluster_host *h)
     return true;
 }
 
+/* With log_bytes_max, as rewrite() in run/shard_groups.c. */
+static void rewrite(struct cluster_host *h, struct cluster_part *part, uint64_t end_lsn)
+{
+    uint64_t bytes_max = h->sim->log_bytes_max;
+    if (bytes_max == 0) {
+        groups_rewrite(part->groups, end_lsn > 300000 ? end_lsn - 300000 : 0);
+    } else if (h->log_bytes >= bytes_max) {
+        shard_flush(part->shard);
+        groups_rewrite(part->groups, end_lsn - bytes_max / 2);
+    }
+}
+
 static void host_upkeep(struct cluster_host *h)
 {
     struct env *env = process_env(h->p);
@@ -505,14 +525,17 @@ static void host_upkeep(struct cluster_host *h)
         struct cluster_part *part = &h->parts[i];
         if (prng_below(&h->sim->prng, 4) == 0)
             shard_flush(part->shard);
-        groups_rewrite(part->groups, end_lsn > 300000 ? end_lsn - 300000 : 0);
+        rewrite(h, part, end_lsn);
         uint64_t retain = groups_retain_lsn(part->groups);
         uint64_t flushed = engine_flushed_lsn(part->engine);
         lsn = retain < lsn ? retain : lsn;
         lsn = flushed < lsn ? flushed : lsn;
     }
+    h->log_bytes = lsn < end_lsn ? end_lsn - lsn : 0;
     if (keyspaces_stored(h))
         process_truncate(h->p, lsn);
+    if (h->sim->heals)
+        tier_model_heal(process_tier_model(h->p), prng_below(&h->sim->prng, SCAN_EVERY_S) == 0);
 }
 
 static bool host_turn_end(struct process *p)

@@ -54,6 +54,7 @@ struct cluster_host { /* one life of a process */
     uint64_t sampled_us; /* the CPU time that busy_look() is told */
     bool drained;        /* it was, and is given no leadership in this life */
     uint64_t identify, identify_us, promise_us, upkeep_us;
+    uint64_t log_bytes; /* that were needed at the last upkeep */
     struct buffer promise;
     bool promising;
     struct buffer map; /* of keyspaces, to be stored once the log is synced up to there */
@@ -81,13 +82,16 @@ struct cluster_sim {
     unsigned shards;         /* 0: one. So many that the cluster log's partition is of the first */
     unsigned slow_us;        /* of what is made durable beside log and tier, about */
     uint64_t log_keep_bytes; /* of each group behind a flush, for who lags: else a snapshot */
-    uint64_t cache_bytes;    /* of each shard; 0: enough for all rows */
-    bool tiny_nodes;         /* the setting debug-tiny-nodes */
-    const char *etcd_keyspace; /* that setting; NULL: nodes have no gRPC port */
-    bool clock_reserved;       /* stamps are reserved ahead, as on real disks */
-    bool commands;             /* no `machine`: nodes have sessions, and apply what torcd applies */
-    bool backed_up;            /* a caller makes backups: sim/cluster/cluster_holds.h checks them */
-    bool sync_always;          /* replies wait for syncs; as the processes' option says */
+    uint64_t log_bytes_max;  /* that setting, with all that follows it; 0: the log is cut early */
+    uint64_t uncommitted_bytes_max; /* of Raft's limits; 0: more than clients write */
+    uint64_t cache_bytes;           /* of each shard; 0: enough for all rows */
+    bool heals;                     /* tiers have a tier_damage (sim/world/tier.h) */
+    bool tiny_nodes;                /* the setting debug-tiny-nodes */
+    const char *etcd_keyspace;      /* that setting; NULL: nodes have no gRPC port */
+    bool clock_reserved;            /* stamps are reserved ahead, as on real disks */
+    bool commands;    /* no `machine`: nodes have sessions, and apply what torcd applies */
+    bool backed_up;   /* a caller makes backups: sim/cluster/cluster_holds.h checks them */
+    bool sync_always; /* replies wait for syncs; as the processes' option says */
     struct member_world
         *members; /* who tells nodes whether their clocks are right; NULL: all are */
     void (*stopping)(struct cluster_host *h); /* its requests get no answer; may be NULL */
@@ -107,7 +111,8 @@ struct cluster_sim {
     unsigned expect[CLUSTER_SIM_NODES + 1]; /* its settings */
     struct cluster_founding founding[CLUSTER_SIM_NODES + 1];
     bool join[CLUSTER_SIM_NODES + 1];
-    bool views_held[CLUSTER_SIM_NODES + 1]; /* its shards get no newer view meanwhile */
+    uint64_t unannounced[CLUSTER_SIM_NODES + 1]; /* features that it hides, as an older build */
+    bool views_held[CLUSTER_SIM_NODES + 1];      /* its shards get no newer view meanwhile */
     /* gossip */
     bool in[CLUSTER_SIM_NODES + 1]; /* hears and is heard */
     struct buffer meta[CLUSTER_SIM_NODES + 1];

@@ -32,6 +32,7 @@
 #include "store/tier.h"
 
 struct process;
+struct tier_model;
 
 /* Upcalls. All run on the simulator's one thread; `user` is the application's per life. */
 struct process_app {
@@ -93,6 +94,7 @@ struct env *process_env(struct process *p);
 struct process *process_of_env(struct env *env);
 struct work_queue *process_work_queue(struct process *p);
 struct tier *process_tier(struct process *p);
+struct tier_model *process_tier_model(struct process *p);      /* sim/world/tier.h */
 void process_tier_cached(struct process *p, unsigned percent); /* see tier_model_cached() */
 /* The tier's policy in this life; its sync_log is the process' own, whatever is passed. */
 void process_tier_policy(struct process *p, const struct tier_policy *policy);

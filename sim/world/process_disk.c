@@ -30,6 +30,11 @@ struct tier *process_tier(struct process *p)
     return tier_model_tier(p->tier);
 }
 
+struct tier_model *process_tier_model(struct process *p)
+{
+    return p->tier;
+}
+
 void process_tier_cached(struct process *p, unsigned percent)
 {
     tier_model_cached(p->tier, percent);

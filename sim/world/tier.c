@@ -5,15 +5,20 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "store/tier_damage.h"
+
+enum hole { HOLE_NONE, HOLE_UNSEEN, HOLE_MET, HOLE_MARKED };
 
 struct model_row {
     uint64_t refs;
     bool rotten;
+    enum hole hole;
     size_t key_len, value_len;
     uint8_t bytes[];
 };
@@ -118,7 +123,7 @@ static size_t version_find(const struct version *v, struct slice key)
     return low;
 }
 
-static const struct model_row *version_get(const struct version *v, struct slice key)
+static struct model_row *version_get(const struct version *v, struct slice key)
 {
     size_t at = version_find(v, key);
     if (at == v->count || !slice_equal(row_key(v->rows[at]), key))
@@ -141,6 +146,8 @@ static void version_merge(struct version **v, struct model_row **rows, size_t co
         int order = i == old->count ? 1
                     : k == count    ? -1
                                     : slice_compare(row_key(old->rows[i]), row_key(rows[k]));
+        if (order == 0)
+            rows[k]->hole = old->rows[i]->hole;
         version_push(merged, order < 0 ? old->rows[i] : rows[k]);
         i += order <= 0;
         k += order >= 0;
@@ -172,6 +179,15 @@ static int step(struct tier_model *m, enum tier_model_op op)
     return m->crashed ? ST_IO : 0;
 }
 
+static int unreadable(struct tier_model *m, struct model_row *row)
+{
+    if (row->hole == HOLE_UNSEEN) {
+        row->hole = HOLE_MET;
+        DAMAGE_SET(m->base.damage->used, true);
+    }
+    return ST_CORRUPT;
+}
+
 /* --- operations --- */
 
 static bool answers_from_cache(const struct tier_model *m, struct slice row)
@@ -189,11 +205,11 @@ static int model_get(struct tier *t, struct slice row, bool cached_only, struct 
     else
         st = failure(m, TIER_MODEL_GET);
     if (st == 0) {
-        const struct model_row *found = version_get(m->now, row);
+        struct model_row *found = version_get(m->now, row);
         if (found == NULL)
             st = ST_NOTFOUND;
         else if (found->rotten)
-            st = ST_CORRUPT;
+            st = unreadable(m, found);
         else
             buffer_append_slice(out, row_value(found));
     }
@@ -255,9 +271,9 @@ static int model_iter_next(struct tier_iter *iter, struct slice *ret_row, struct
         return st;
     if (it->reverse ? it->next == it->first : it->next == it->end)
         return ST_NOTFOUND;
-    const struct model_row *row = it->version->rows[it->reverse ? --it->next : it->next++];
-    if (row->rotten)
-        return ST_CORRUPT;
+    struct model_row *row = it->version->rows[it->reverse ? --it->next : it->next++];
+    if (row->rotten || row->hole != HOLE_NONE)
+        return unreadable(it->m, row);
     *ret_row = row_key(row);
     *ret_value = row_value(row);
     return 0;
@@ -530,6 +546,7 @@ void tier_model_free(struct tier_model *m)
     pthread_mutex_destroy(&m->lock);
     pthread_mutex_destroy(&m->keep_lock);
     tier_keep_done(&m->base.keep);
+    free(m->base.damage);
     free(m);
 }
 
@@ -580,6 +597,85 @@ bool tier_model_rot(struct tier_model *m, uint64_t seed)
     return any;
 }
 
+void tier_model_heals(struct tier_model *m, bool member)
+{
+    if (m->base.damage == NULL)
+        m->base.damage = mem_zalloc(sizeof(*m->base.damage));
+    m->base.damage->member = member;
+}
+
+void tier_model_hole(struct tier_model *m, const struct tier_range *range)
+{
+    CHECK(m->base.damage != NULL);
+    size_t end = version_find(m->now, range->end);
+    for (size_t i = version_find(m->now, range->start); i < end; i++) {
+        m->now->rows[i]->rotten = true;
+        m->now->rows[i]->hole = HOLE_UNSEEN;
+    }
+}
+
+/* A row key begins with partition and generation (store/record.h). That of a watermark is
+ * TIER_DAMAGE_CURRENT. */
+static unsigned row_partition(const struct model_row *row)
+{
+    return bytes_get_be16(row->bytes);
+}
+
+static uint32_t row_generation(const struct model_row *row)
+{
+    return bytes_get_be32(row->bytes + 2);
+}
+
+static bool is_sound(struct tier_model *m, unsigned partition, uint32_t generation)
+{
+    for (size_t i = 0; i < m->now->count; i++) {
+        struct model_row *row = m->now->rows[i];
+        if (row->hole != HOLE_NONE && row_partition(row) == partition &&
+            row_generation(row) == generation)
+            return unreadable(m, row) == 0;
+    }
+    return true;
+}
+
+void tier_model_heal(struct tier_model *m, bool scans)
+{
+    struct tier_damage *d = m->base.damage;
+    if (!d->member || !(d->used || scans))
+        return;
+    for (unsigned p = 0; d->used && p < ARRAY_SIZE(d->parts); p++) {
+        uint32_t check = d->parts[p].check;
+        if (check != d->parts[p].sound)
+            d->parts[p].sound = check != 0 && is_sound(m, p, check - 1) ? check : 0;
+    }
+    struct version *kept = version_make(m->now->count);
+    for (size_t i = 0; i < m->now->count; i++) {
+        struct model_row *row = m->now->rows[i];
+        bool dead = row->hole == HOLE_MARKED && d->parts[row_partition(row)].below == 0;
+        if (dead && !row->rotten)
+            row->hole = HOLE_NONE;
+        if (!dead || !row->rotten)
+            version_push(kept, row);
+        scans |= row->hole == HOLE_MET; /* a damaged file is read through */
+    }
+    version_unref(m->now);
+    m->now = kept;
+    for (size_t i = 0; scans && i < kept->count; i++) {
+        struct model_row *row = kept->rows[i];
+        if (row->hole == HOLE_UNSEEN || row->hole == HOLE_MET) {
+            tier_damage_mark(d, row_partition(row), row_generation(row));
+            row->hole = HOLE_MARKED;
+        }
+    }
+}
+
+uint64_t tier_model_holes(const struct tier_model *m)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < m->now->count; i++)
+        count += m->now->rows[i]->hole != HOLE_NONE;
+    return count;
+}
+
 void tier_model_crash_at(struct tier_model *m, uint64_t step_number)
 {
     m->crash_step = step_number > 0 ? m->steps + step_number : 0;
@@ -601,6 +697,12 @@ void tier_model_restart(struct tier_model *m)
     m->crashed = false;
     m->crash_step = 0;
     memset(m->fail, 0, sizeof(m->fail));
+    if (m->base.damage != NULL) {
+        memset(m->base.damage, 0, sizeof(*m->base.damage));
+        for (size_t i = 0; i < m->now->count; i++)
+            if (m->now->rows[i]->hole != HOLE_NONE)
+                m->now->rows[i]->hole = HOLE_UNSEEN;
+    }
     keep_load(m);
 }
 

@@ -48,6 +48,17 @@ void tier_model_compact(struct tier_model *m);
  * anew. false: there is no row. */
 bool tier_model_rot(struct tier_model *m, uint64_t seed);
 
+/* Damage that heals, as in rocks/rocks_heal.h. From now on the tier has a `damage`; a restart
+ * clears it, and forgets which holes were found. */
+void tier_model_heals(struct tier_model *m, bool member);
+/* Makes the rows in the range a hole: they can't be read. One that is written anew can be read by
+ * get, but iterators fail there until the hole is gone. */
+void tier_model_hole(struct tier_model *m, const struct tier_range *range);
+/* The background pass. It answers `check`, and marks the holes that a read has met; with `scans`,
+ * all holes. A hole whose mark was cleared is gone, and so are its unreadable rows. */
+void tier_model_heal(struct tier_model *m, bool scans);
+uint64_t tier_model_holes(const struct tier_model *m); /* rows in holes */
+
 uint64_t tier_model_rows(const struct tier_model *m);
 uint64_t tier_model_bulks(const struct tier_model *m); /* finished ones that held rows */
 uint64_t tier_model_open(const struct tier_model *m);  /* snapshots, iterators and bulks */

@@ -1,0 +1,20 @@
+/* Recoveries must end while clients go on writing (recovery_writers.h). Each seed runs one scene of
+ * SCENES, the seed modulo their number: a node is absent, or has holes in its cold tier. No disk is
+ * ever replaced. The seed also draws shards, fsync, the writers' pace and a quorum keyspace.
+ *
+ * Sizes are about a thousandth of torcd's. The home is a hundred times the kept log, and takes six
+ * seconds to copy. Fast writers write twice as fast as that.
+ *
+ *   level    after the last fault, replicas stay damaged, or don't stay within five seconds of the
+ *            commit index while the writers have their pace
+ *   copies   a replica needs more than two copies for that; or any, after a short restart
+ *   writes   a writer is not served for ten seconds meanwhile
+ *   slowed   a follower that makes no progress slows the writers
+ *   lost     an acknowledged write is missing in the end
+ *   differ   replicas have different rows in the end
+ *   refused, stopped   a node does not start, or it or a replica stops */
+#pragma once
+
+#include "sim/world/workload.h"
+
+extern const struct workload workload_recovery;
