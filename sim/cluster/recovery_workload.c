@@ -6,90 +6,22 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "ring/slot.h"
 #include "sim/cluster/cluster_rows.h"
-#include "sim/cluster/cluster_talk.h"
-#include "sim/cluster/recovery_writers.h"
+#include "sim/cluster/recovery_private.h"
 #include "sim/world/tier.h"
 #include "store/engine_install.h"
-#include "store/tier_damage.h"
 #include "wire/version.h"
 
-#define NODES_MAX     3
-#define PARTITIONS    4
-#define PLACES        (4 * PARTITIONS) /* enough for the cluster log and three layers */
 #define LOG_BYTES_MAX (1 << 20)
 #define SLOW_PER_S    16 /* writes of the home; a copy moves 64 values a second */
 #define FAST_PER_S    128
-#define TICK_MS       100
-#define LAG_TICKS     50    /* a level replica has applied what was committed so long ago */
-#define LEVEL_MS      8000  /* how long all replicas must stay level */
 #define PATIENCE_MS   90000 /* of each wait for a condition */
-#define UNSERVED_MS   10000
 #define STANDSTILL_MS 10000 /* a leader has noticed by then that a follower makes no progress */
 #define COPIES_MAX    2
-
-struct run;
-
-struct scene {
-    const char *name;
-    void (*play)(struct run *r);
-    unsigned nodes, replicas; /* replicas: of the home */
-    unsigned damaged;         /* nodes */
-    bool crashes;             /* during the copies */
-};
-
-struct copies { /* of one replica, since the last fault */
-    unsigned begun, installed;
-    uint64_t sent;
-    uint32_t generation;
-};
-
-struct run {
-    struct cluster_sim sim;
-    const struct scene *scene;
-    struct prng random;
-    struct recovery_writers *writers;
-    struct cluster_talk talk;
-    const char *command; /* that `talk` sends */
-    unsigned per_s;      /* the writers' pace */
-    unsigned home;       /* its place */
-    /* The home's owners come first, in random order. The first one is never damaged or absent. */
-    unsigned node[NODES_MAX];
-    struct world_event tick;
-    uint64_t ticks, commit[PLACES][LAG_TICKS];
-    struct copies copies[NODES_MAX + 1][PLACES];
-    unsigned copies_max;
-    uint64_t calm_ms; /* when the last fault ended; 0: faults go on */
-    uint64_t level_ms, level_acked;
-    char why[160];
-};
-
-/* A condition. Returns what is lacking, or NULL. */
-typedef const char *condition(struct run *r);
-
-#define LACKS(r, ...) (snprintf((r)->why, sizeof((r)->why), __VA_ARGS__), (r)->why)
-
-static bool failed(const struct run *r)
-{
-    return world_failed(r->sim.world) != NULL;
-}
-
-static void fail(struct run *r, const char *checker, const char *why)
-{
-    if (!failed(r))
-        cluster_sim_note(&r->sim);
-    world_fail(r->sim.world, checker, "%s, %u writes/s: %s", r->scene->name, r->per_s, why);
-}
 
 static unsigned draw(struct run *r, unsigned below)
 {
     return (unsigned)prng_below(&r->random, below);
-}
-
-static uint64_t now_ms(const struct run *r)
-{
-    return world_now_us(r->sim.world) / 1000;
 }
 
 /* After a failure, waits and faults do nothing. So a scene needs no checks between its steps. */
@@ -103,130 +35,7 @@ static void wait_until(struct run *r, const char *checker, condition *lacks)
     uint64_t end_ms = now_ms(r) + PATIENCE_MS;
     for (const char *why; !failed(r) && (why = lacks(r)) != NULL; wait_ms(r, TICK_MS))
         if (now_ms(r) > end_ms)
-            fail(r, checker, why);
-}
-
-/* --- watching --- */
-
-static struct engine *engine_of(struct cluster_host *h, unsigned place)
-{
-    return h->parts[place % h->shards].engine;
-}
-
-/* Returns NULL if the node is down or has no such replica. */
-static struct group *replica_of(struct run *r, unsigned node, unsigned place,
-                                struct group_status *ret_status)
-{
-    struct cluster_host *h = cluster_sim_life(&r->sim, node);
-    struct group *g = h != NULL ? groups_find(cluster_host_groups(h, place), place) : NULL;
-    if (g != NULL)
-        group_status(g, ret_status);
-    return g;
-}
-
-/* Returns how many bytes of a snapshot some node has sent to that replica. */
-static uint64_t sent_to(struct run *r, unsigned place, uint64_t replica)
-{
-    uint64_t sent = 0;
-    for (unsigned i = 1; i <= r->scene->nodes; i++) {
-        struct group_status status;
-        struct group_sending sending;
-        const struct group *g = replica_of(r, i, place, &status);
-        if (g != NULL && group_sending(g, replica, &sending) && sending.sent > sent)
-            sent = sending.sent;
-    }
-    return sent;
-}
-
-static void count_copies(struct run *r, unsigned node, unsigned place, uint64_t replica)
-{
-    struct copies *c = &r->copies[node][place];
-    struct engine *engine = engine_of(cluster_sim_life(&r->sim, node), place);
-    uint32_t generation = engine_partition(engine, (uint16_t)place)->generation;
-    uint64_t sent = sent_to(r, place, replica);
-    c->begun += sent > 0 && (c->sent == 0 || sent < c->sent);
-    c->installed += generation != c->generation;
-    c->sent = sent;
-    c->generation = generation;
-    if (r->calm_ms == 0)
-        c->begun = c->installed = 0;
-    if (c->begun > r->copies_max || c->installed > r->copies_max)
-        fail(r, "copies",
-             LACKS(r, "node %u has begun %u copies of partition %u, and installed %u", node,
-                   c->begun, place, c->installed));
-}
-
-static void tick(struct world_event *event)
-{
-    struct run *r = container_of(event, struct run, tick);
-    for (unsigned place = 0; place < PLACES; place++) {
-        uint64_t commit = 0;
-        for (unsigned node = 1; node <= r->scene->nodes; node++) {
-            struct group_status status;
-            if (replica_of(r, node, place, &status) == NULL)
-                continue;
-            if (status.state != GROUP_RUNNING)
-                fail(r, "stopped",
-                     LACKS(r, "node %u has stopped partition %u: %s", node, place,
-                           status_text(status.error)));
-            commit = status.raft.commit > commit ? status.raft.commit : commit;
-            count_copies(r, node, place, status.id);
-        }
-        r->commit[place][r->ticks % LAG_TICKS] = commit;
-    }
-    r->ticks++;
-    world_after(r->sim.world, event, TICK_MS * UINT64_C(1000));
-}
-
-static const char *unsettled(struct run *r)
-{
-    return cluster_sim_unsettled(&r->sim, r->scene->nodes);
-}
-
-static bool is_marked(struct run *r, unsigned node, unsigned place)
-{
-    return process_tier(r->sim.p[node])->damage->parts[place].below != 0;
-}
-
-static const char *behind(struct run *r)
-{
-    for (unsigned node = 1; node <= r->scene->nodes; node++) {
-        for (unsigned place = 0; place < PLACES; place++) {
-            struct group_status status;
-            const struct group *g = replica_of(r, node, place, &status);
-            uint64_t commit = r->commit[place][r->ticks % LAG_TICKS]; /* the oldest */
-            if (is_marked(r, node, place))
-                return LACKS(r, "partition %u of node %u stays damaged", place, node);
-            if (g != NULL && group_applied(g) < commit)
-                return LACKS(r, "node %u has applied %" PRIu64 " of %" PRIu64 " in partition %u",
-                             node, group_applied(g), commit, place);
-        }
-        if (tier_model_holes(process_tier_model(r->sim.p[node])) > 0)
-            return LACKS(r, "node %u keeps unreadable rows", node);
-    }
-    return unsettled(r);
-}
-
-/* Whether the home had most of its writes since then. */
-static bool kept_pace(const struct run *r, uint64_t since_ms, uint64_t acked)
-{
-    return (recovery_writers_acked(r->writers) - acked) * 1000 >=
-           (now_ms(r) - since_ms) * r->per_s * 2 / 3;
-}
-
-static const char *not_level(struct run *r)
-{
-    uint64_t served_ms = recovery_writers_served_us(r->writers) / 1000;
-    if (r->per_s > 0 && now_ms(r) > (served_ms > r->calm_ms ? served_ms : r->calm_ms) + UNSERVED_MS)
-        fail(r, "writes", "a writer is not served for ten seconds");
-    const char *why = behind(r);
-    if (why == NULL && now_ms(r) < r->level_ms + LEVEL_MS)
-        return "replicas do not stay level";
-    if (why == NULL && !kept_pace(r, r->level_ms, r->level_acked))
-        why = "replicas are level, but writers stay slow";
-    r->level_ms = now_ms(r);
-    r->level_acked = recovery_writers_acked(r->writers);
-    return why;
+            recovery_fail(r, checker, why);
 }
 
 /* --- faults --- */
@@ -274,7 +83,8 @@ static void start(struct run *r, unsigned node)
 {
     struct process *p = r->sim.p[node];
     if (!failed(r) && process_state(p) == PROCESS_DOWN && process_start(p) != 0)
-        fail(r, "refused", LACKS(r, "node %u does not start: %s", node, process_refusal(p)));
+        recovery_fail(r, "refused",
+                      LACKS(r, "node %u does not start: %s", node, process_refusal(p)));
 }
 
 static void all_return(struct run *r)
@@ -320,9 +130,11 @@ static void rot(struct run *r, unsigned node, enum rot what)
                                          ? cluster_view_row(view, place)
                                          : NULL;
         bool has_donor = row != NULL ? ring_set_has_node(&row->owners, r->node[0])
-                                     : replica_of(r, r->node[0], place, &status) != NULL;
-        spared[place] = place != r->home && (!has_donor || draw(r, 2) == 0);
-        generations[place] = engine_partition(engine_of(h, place), (uint16_t)place)->generation;
+                                     : recovery_replica(r, r->node[0], place, &status) != NULL;
+        bool certain = place == r->home || (place == PARTITIONS && r->rots_log);
+        spared[place] = !certain && (!has_donor || draw(r, 2) == 0);
+        generations[place] =
+            engine_partition(recovery_engine(h, place), (uint16_t)place)->generation;
     }
     if (what != ROT_KEYS || draw(r, 3) == 0)
         process_die(h->p, PROCESS_KILL);
@@ -343,19 +155,30 @@ static void rot(struct run *r, unsigned node, enum rot what)
     }
 }
 
-/* Power cuts: at random moments, and around the installation of a copy. The sound node is down
- * only when nothing is committed without it, or there is another sound one. */
+/* A group of one does not wait for syncs, so a repair must never leave one. */
+static bool is_alone(struct run *r)
+{
+    struct group_status status;
+    const struct group *g = recovery_replica(r, r->node[0], r->home, &status);
+    return g != NULL && group_config(g)->count == 1;
+}
+
+/* Power cuts: at random moments, around the installation of a copy, and in a group of one. The
+ * sound node is down only when nothing is committed without it, or there is another sound one. */
 static void crash(struct run *r)
 {
     unsigned node = r->node[1];
     for (unsigned left = 1 + draw(r, 4); left > 0 && !failed(r); left--) {
-        struct engine *engine = engine_of(cluster_sim_life(&r->sim, node), r->home);
+        struct engine *engine = recovery_engine(cluster_sim_life(&r->sim, node), r->home);
         bool aims = draw(r, 2) == 0, all = draw(r, 2) == 0;
         uint64_t end_ms = now_ms(r) + (aims ? 15000 : draw(r, 8000));
-        while (!failed(r) && now_ms(r) < end_ms && !(aims && engine_installing(engine)))
+        while (!failed(r) && now_ms(r) < end_ms && !is_alone(r) &&
+               !(aims && engine_installing(engine)))
             wait_ms(r, 1);
-        wait_ms(r, draw(r, 2) * draw(r, 20));
-        world_mark(r->sim.world, aims && now_ms(r) < end_ms ? "cut_at_install" : "cut_elsewhere");
+        world_mark(r->sim.world, engine_installing(engine) ? "cut_at_install" : "cut_elsewhere");
+        all |= is_alone(r);
+        unsigned within_ms = is_alone(r) ? 300 : 1 + 20 * draw(r, 2);
+        wait_ms(r, draw(r, within_ms));
         unsigned one = r->scene->damaged < 2 && draw(r, 3) == 0 ? r->node[0] : node;
         for (unsigned i = 1; i <= r->scene->nodes; i++)
             if (all || i == one)
@@ -374,7 +197,7 @@ static void recover(struct run *r)
     world_note(r->sim.world, 0, "faults are over");
     r->calm_ms = r->level_ms = now_ms(r);
     r->level_acked = recovery_writers_acked(r->writers);
-    wait_until(r, "level", not_level);
+    wait_until(r, "level", recovery_not_level);
     r->calm_ms = 0;
 }
 
@@ -382,7 +205,8 @@ static void recover(struct run *r)
 
 static const char *unanswered(struct run *r)
 {
-    return cluster_talk(&r->talk, r->node[0], r->command, true) ? NULL : r->command;
+    return cluster_talk(&r->talk, r->node[0], r->command, true) ? NULL
+                                                                : "a command of the operator fails";
 }
 
 static void order(struct run *r, const char *command)
@@ -417,8 +241,8 @@ static void be_absent(struct run *r)
     wait_ms(r, STANDSTILL_MS);
     uint64_t since_ms = now_ms(r), acked = recovery_writers_acked(r->writers);
     wait_ms(r, 4000);
-    if (!kept_pace(r, since_ms, acked))
-        fail(r, "slowed", "writers are slow while a follower is away");
+    if (!recovery_kept_pace(r, since_ms, acked))
+        recovery_fail(r, "slowed", "writers are slow while a follower is away");
     pace(r, per_s);
 }
 
@@ -458,9 +282,10 @@ static void play_damage(struct run *r)
 /* The cluster log's state is read only when a command is applied. */
 static void play_command(struct run *r)
 {
+    r->rots_log = true;
     damage(r, ROT_KEYS);
     all_return(r);
-    order(r, "CLUSTER SET conflict-keep 60000\r\n");
+    order(r, "CLUSTER SET conflict-keep 1m\r\n");
     recover(r);
 }
 
@@ -492,21 +317,21 @@ static void play_installed(struct run *r)
 static const char *not_ahead(struct run *r)
 {
     struct group_status sound = {0}, other = {0};
-    replica_of(r, r->node[0], r->home, &sound);
-    replica_of(r, r->node[1], r->home, &other);
+    recovery_replica(r, r->node[0], r->home, &sound);
+    recovery_replica(r, r->node[1], r->home, &other);
     return other.raft.last_index > sound.raft.last_index ? NULL : "the logs are equally long";
 }
 
 static const char *unmarked(struct run *r)
 {
-    return is_marked(r, r->node[1], r->home) ? NULL : "the damage is not found";
+    return recovery_is_marked(r, r->node[1], r->home) ? NULL : "the damage is not found";
 }
 
 /* Of two replicas, the one with the longer log knows of its damage before the next election. */
 static void play_longest_log(struct run *r)
 {
     flush(r);
-    wait_until(r, "liveness", unsettled);
+    wait_until(r, "liveness", recovery_unsettled);
     if (!failed(r) && cluster_sim_leader(&r->sim, r->home)->p == r->sim.p[r->node[0]]) {
         unsigned leader = r->node[0];
         r->node[0] = r->node[1];
@@ -558,7 +383,7 @@ static const struct scene SCENES[] = {
 static void on_death(void *ctx, int st)
 {
     struct run *r = ctx;
-    fail(r, "stopped", LACKS(r, "a node has ended: %s", status_text(st)));
+    recovery_fail(r, "stopped", LACKS(r, "a node has ended: %s", status_text(st)));
 }
 
 static void start_nodes(struct run *r)
@@ -584,7 +409,7 @@ static void start_nodes(struct run *r)
 
 static const char *unfilled(struct run *r)
 {
-    return recovery_writers_filled(r->writers) ? unsettled(r) : "the keys are not written";
+    return recovery_writers_filled(r->writers) ? recovery_unsettled(r) : "the keys are not written";
 }
 
 static void draw_roles(struct run *r)
@@ -605,7 +430,7 @@ static void draw_roles(struct run *r)
 
 static void prepare(struct run *r, bool quorum)
 {
-    wait_until(r, "liveness", unsettled);
+    wait_until(r, "liveness", recovery_unsettled);
     order(r, "CLUSTER SET move-rate-bytes 64kb\r\nCLUSTER SET quorum-keyspaces yes\r\n");
     order(r, r->scene->replicas < r->scene->nodes ? "KEYSPACE CREATE h PARTITIONS 1 REPLICAS 2\r\n"
                                                   : "KEYSPACE CREATE h PARTITIONS 1\r\n");
@@ -649,7 +474,7 @@ static void run(struct world *w, struct workload_counts *ret_counts)
     cluster_talk_init(&r->talk, &r->sim);
     r->writers = recovery_writers_new(&r->sim, quorum);
     start_nodes(r);
-    r->tick.fire = tick;
+    r->tick.fire = recovery_tick;
     world_after(w, &r->tick, 0);
     prepare(r, quorum);
     if (!failed(r)) {
@@ -676,5 +501,6 @@ const struct workload workload_recovery = {
     .name = "recovery",
     .about = "absent and damaged replicas become level while clients go on writing",
     .operations_min = 500,
+    .marks = {"cut_at_install"},
     .alone = run,
 };

@@ -1,0 +1,135 @@
+/* The checks of the workload `recovery` that run while clients write. They use only what a
+ * replica shows of itself, its generation, and the tier's marks. */
+#include "base/status.h"
+#include "sim/cluster/recovery_private.h"
+#include "sim/world/tier.h"
+#include "store/tier_damage.h"
+
+#define LEVEL_MS    8000 /* how long all replicas must stay level */
+#define UNSERVED_MS 10000
+
+void recovery_fail(struct run *r, const char *checker, const char *why)
+{
+    if (!failed(r))
+        cluster_sim_note(&r->sim);
+    world_fail(r->sim.world, checker, "%s, %u writes/s: %s", r->scene->name, r->per_s, why);
+}
+
+struct engine *recovery_engine(struct cluster_host *h, unsigned place)
+{
+    return h->parts[place % h->shards].engine;
+}
+
+struct group *recovery_replica(struct run *r, unsigned node, unsigned place,
+                               struct group_status *ret_status)
+{
+    struct cluster_host *h = cluster_sim_life(&r->sim, node);
+    struct group *g = h != NULL ? groups_find(cluster_host_groups(h, place), place) : NULL;
+    if (g != NULL)
+        group_status(g, ret_status);
+    return g;
+}
+
+/* Returns how many bytes of a snapshot some node has sent to that replica. */
+static uint64_t sent_to(struct run *r, unsigned place, uint64_t replica)
+{
+    uint64_t sent = 0;
+    for (unsigned i = 1; i <= r->scene->nodes; i++) {
+        struct group_status status;
+        struct group_sending sending;
+        const struct group *g = recovery_replica(r, i, place, &status);
+        if (g != NULL && group_sending(g, replica, &sending) && sending.sent > sent)
+            sent = sending.sent;
+    }
+    return sent;
+}
+
+static void count_copies(struct run *r, unsigned node, unsigned place, uint64_t replica)
+{
+    struct copies *c = &r->copies[node][place];
+    struct engine *engine = recovery_engine(cluster_sim_life(&r->sim, node), place);
+    uint32_t generation = engine_partition(engine, (uint16_t)place)->generation;
+    uint64_t sent = sent_to(r, place, replica);
+    c->begun += sent > 0 && (c->sent == 0 || sent < c->sent);
+    c->installed += generation != c->generation;
+    c->sent = sent;
+    c->generation = generation;
+    if (r->calm_ms == 0)
+        c->begun = c->installed = 0;
+    if (c->begun > r->copies_max || c->installed > r->copies_max)
+        recovery_fail(r, "copies",
+                      LACKS(r, "node %u has begun %u copies of partition %u, and installed %u",
+                            node, c->begun, place, c->installed));
+}
+
+void recovery_tick(struct world_event *event)
+{
+    struct run *r = container_of(event, struct run, tick);
+    for (unsigned place = 0; place < PLACES; place++) {
+        uint64_t commit = 0;
+        for (unsigned node = 1; node <= r->scene->nodes; node++) {
+            struct group_status status;
+            if (recovery_replica(r, node, place, &status) == NULL)
+                continue;
+            if (status.state != GROUP_RUNNING)
+                recovery_fail(r, "stopped",
+                              LACKS(r, "node %u has stopped partition %u: %s", node, place,
+                                    status_text(status.error)));
+            commit = status.raft.commit > commit ? status.raft.commit : commit;
+            count_copies(r, node, place, status.id);
+        }
+        r->commit[place][r->ticks % LAG_TICKS] = commit;
+    }
+    r->ticks++;
+    world_after(r->sim.world, event, TICK_MS * UINT64_C(1000));
+}
+
+const char *recovery_unsettled(struct run *r)
+{
+    return cluster_sim_unsettled(&r->sim, r->scene->nodes);
+}
+
+bool recovery_is_marked(struct run *r, unsigned node, unsigned place)
+{
+    return process_tier(r->sim.p[node])->damage->parts[place].below != 0;
+}
+
+static const char *behind(struct run *r)
+{
+    for (unsigned node = 1; node <= r->scene->nodes; node++) {
+        for (unsigned place = 0; place < PLACES; place++) {
+            struct group_status status;
+            const struct group *g = recovery_replica(r, node, place, &status);
+            uint64_t commit = r->commit[place][r->ticks % LAG_TICKS]; /* the oldest */
+            if (recovery_is_marked(r, node, place))
+                return LACKS(r, "partition %u of node %u stays damaged", place, node);
+            if (g != NULL && group_applied(g) < commit)
+                return LACKS(r, "node %u has applied %" PRIu64 " of %" PRIu64 " in partition %u",
+                             node, group_applied(g), commit, place);
+        }
+        if (tier_model_holes(process_tier_model(r->sim.p[node])) > 0)
+            return LACKS(r, "node %u keeps unreadable rows", node);
+    }
+    return recovery_unsettled(r);
+}
+
+bool recovery_kept_pace(const struct run *r, uint64_t since_ms, uint64_t acked)
+{
+    return (recovery_writers_acked(r->writers) - acked) * 1000 >=
+           (now_ms(r) - since_ms) * r->per_s * 2 / 3;
+}
+
+const char *recovery_not_level(struct run *r)
+{
+    uint64_t served_ms = recovery_writers_served_us(r->writers) / 1000;
+    if (r->per_s > 0 && now_ms(r) > (served_ms > r->calm_ms ? served_ms : r->calm_ms) + UNSERVED_MS)
+        recovery_fail(r, "writes", "a writer is not served for ten seconds");
+    const char *why = behind(r);
+    if (why == NULL && now_ms(r) < r->level_ms + LEVEL_MS)
+        return "replicas do not stay level";
+    if (why == NULL && !recovery_kept_pace(r, r->level_ms, r->level_acked))
+        why = "replicas are level, but writers stay slow";
+    r->level_ms = now_ms(r);
+    r->level_acked = recovery_writers_acked(r->writers);
+    return why;
+}
