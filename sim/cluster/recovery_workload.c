@@ -10,6 +10,8 @@
 #include "sim/cluster/recovery_private.h"
 #include "sim/world/tier.h"
 #include "store/engine_install.h"
+#include "store/engine_limit.h"
+#include "store/engine_private.h"
 #include "wire/version.h"
 
 #define LOG_BYTES_MAX (1 << 20)
@@ -111,10 +113,27 @@ static void hole(struct run *r, unsigned node, unsigned place, uint32_t generati
                     &(struct tier_range){buffer_slice(&from), buffer_slice(&to)});
 }
 
+static enum table_verdict forget_clean(void *ctx, const struct key *key,
+                                       const struct record *record, bool clean)
+{
+    return clean ? TABLE_FORGET : TABLE_KEEP;
+}
+
+/* Even the smallest cache holds all rows of a run, and would hide the holes. */
+static void evict(struct cluster_host *h)
+{
+    for (unsigned i = 0; i < h->shards; i++) {
+        struct engine *e = h->parts[i].engine;
+        engine_saturate(e);
+        for (uint64_t cursor = 0; table_walk(e->table, &cursor, 1000, forget_clean, NULL);)
+            continue;
+    }
+}
+
 enum rot { ROT_KEYS, ROT_INSTALLED, ROT_WATERMARK };
 
-/* Damages the home, and some other partitions of which the sound node has a replica. The cache is
- * too small to hide that for long. Only a start reads a partition's own rows, so then it dies. */
+/* Damages the home, and some other partitions of which the sound node has a replica. Only a start
+ * reads a partition's own rows, so for those the node is killed first. */
 static void rot(struct run *r, unsigned node, enum rot what)
 {
     struct cluster_host *h = cluster_sim_life(&r->sim, node);
@@ -136,6 +155,7 @@ static void rot(struct run *r, unsigned node, enum rot what)
         generations[place] =
             engine_partition(recovery_engine(h, place), (uint16_t)place)->generation;
     }
+    evict(h);
     if (what != ROT_KEYS || draw(r, 3) == 0)
         process_die(h->p, PROCESS_KILL);
     for (unsigned place = 0; place < PLACES; place++) {
@@ -460,7 +480,6 @@ static void run(struct world *w, struct workload_counts *ret_counts)
                                   .log_keep_bytes = 4 << 10,
                                   .log_bytes_max = LOG_BYTES_MAX,
                                   .uncommitted_bytes_max = 16 << 10,
-                                  .cache_bytes = 16 << 10,
                                   .heals = true,
                                   .clock_reserved = true,
                                   .commands = true};
