@@ -221,6 +221,7 @@ static int make_groups(struct cluster_host *h, struct cluster_part *part)
         .birth = process_birth(h->p),
         .limits = limits,
         .log_keep_bytes = h->sim->log_keep_bytes,
+        .log_pool_bytes = h->sim->log_bytes_max / 4,
     };
     if (h->sim->uncommitted_bytes_max != 0)
         options.limits.uncommitted_bytes_max = h->sim->uncommitted_bytes_max;
