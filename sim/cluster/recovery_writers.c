@@ -180,6 +180,7 @@ bool recovery_writers_key(void *ctx, const struct cluster_host *h, unsigned i, c
  * at any later time, so it may also have replaced the last value that was set. */
 static const uint8_t *lacking(struct slice acked, struct slice value, bool appended)
 {
+    CHECK(acked.data != NULL); /* all keys were filled */
     const uint8_t *last = acked.data + acked.len - TOKEN_BYTES;
     if (!appended) {
         bool undone = value.len < TOKEN_BYTES ||
