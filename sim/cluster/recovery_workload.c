@@ -347,8 +347,8 @@ static const char *unmarked(struct run *r)
     return recovery_is_marked(r, r->node[1], r->home) ? NULL : "the damage is not found";
 }
 
-/* Of two replicas, the one with the longer log knows of its damage before the next election. */
-static void play_longest_log(struct run *r)
+/* Flushes, and then stops the messages from the home's leader to the sound node. */
+static void hold_back(struct run *r)
 {
     flush(r);
     wait_until(r, "liveness", recovery_unsettled);
@@ -357,8 +357,28 @@ static void play_longest_log(struct run *r)
         r->node[0] = r->node[1];
         r->node[1] = leader;
     }
-    net_block(r->sim.net, r->node[1], r->node[0]);
+    if (!failed(r))
+        net_block(r->sim.net, process_id(cluster_sim_leader(&r->sim, r->home)->p), r->node[0]);
     wait_until(r, "liveness", not_ahead);
+}
+
+/* The only donor has applied less than the damaged replicas. */
+static void play_late_donor(struct run *r)
+{
+    pace(r, SLOW_PER_S);
+    hold_back(r);
+    rot(r, r->node[1], ROT_KEYS);
+    rot(r, r->node[2], ROT_KEYS);
+    for (unsigned i = 1; i < NODES_MAX; i++)
+        start(r, r->node[i]);
+    wait_ms(r, 6000);
+    recover(r);
+}
+
+/* Of two replicas, the one with the longer log knows of its damage before the next election. */
+static void play_longest_log(struct run *r)
+{
+    hold_back(r);
     rot(r, r->node[1], draw(r, 2) == 0 ? ROT_KEYS : ROT_WATERMARK);
     start(r, r->node[1]);
     wait_ms(r, 1000);
@@ -382,13 +402,13 @@ static const struct scene SCENES[] = {
     {"long absence, power cuts", play_absence, 3, 3, 0, true},
     {"standstill in a copy", play_standstill, 3, 3, 0, false},
     {"one of three damaged", play_damage, 3, 3, 1, false},
-    {"two of three damaged", play_damage, 3, 3, 2, false},
+    {"two of three damaged, a cluster command", play_command, 3, 3, 2, false},
     {"one of two damaged", play_damage, 3, 2, 1, false},
     {"two nodes, one damaged", play_damage, 2, 2, 1, false},
     {"one of three damaged, power cuts", play_damage, 3, 3, 1, true},
     {"two of three damaged, power cuts", play_damage, 3, 3, 2, true},
     {"two nodes, one damaged, power cuts", play_damage, 2, 2, 1, true},
-    {"two of three damaged, a cluster command", play_command, 3, 3, 2, false},
+    {"two of three damaged, a late donor", play_late_donor, 3, 3, 2, false},
     {"two of three damaged, idle", play_idle, 3, 3, 2, false},
     {"one watermark of three", play_watermark, 3, 3, 1, false},
     {"two watermarks of three, power cuts", play_watermark, 3, 3, 2, true},
