@@ -1,5 +1,5 @@
 /* The checks of the workload `recovery` that run while clients write. They use only what a
- * replica shows of itself, its generation, and the tier's marks. */
+ * replica shows of itself, its generation, the tier's marks, and the size of the kept log. */
 #include "base/status.h"
 #include "sim/cluster/recovery_private.h"
 #include "sim/world/tier.h"
@@ -79,6 +79,13 @@ void recovery_tick(struct world_event *event)
             count_copies(r, node, place, status.id);
         }
         r->commit[place][r->ticks % LAG_TICKS] = commit;
+    }
+    for (unsigned node = 1; node <= r->scene->nodes; node++) {
+        const struct cluster_host *h = cluster_sim_life(&r->sim, node);
+        if (h != NULL && h->node->log_kept > r->sim.log_bytes_max / 8 * 5)
+            recovery_fail(r, "kept",
+                          LACKS(r, "node %u keeps %" PRIu64 " bytes of log for others", node,
+                                h->node->log_kept));
     }
     r->ticks++;
     world_after(r->sim.world, event, TICK_MS * UINT64_C(1000));

@@ -10,6 +10,7 @@
  *   copies   a replica needs more than two copies for that; or any, after a short restart
  *   writes   a writer is not served for ten seconds meanwhile
  *   slowed   a follower that makes no progress slows the writers
+ *   kept     a node keeps well over half of log-bytes-max for followers and repairs
  *   lost     an acknowledged write is missing in the end
  *   differ   replicas have different rows in the end
  *   refused, stopped   a node does not start, or it or a replica stops */
