@@ -84,9 +84,9 @@ static uint64_t part_log_end_lsn(struct env *env)
     return whole(env)->ops->log_end_lsn(whole(env));
 }
 
-static void part_upgrade(struct env *env, bool field_ttls)
+static void part_upgrade(struct env *env, enum identity_mark mark)
 {
-    whole(env)->ops->upgrade(whole(env), field_ttls);
+    whole(env)->ops->upgrade(whole(env), mark);
 }
 
 static void part_shutdown(struct env *env, bool now)

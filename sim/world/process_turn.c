@@ -335,12 +335,11 @@ void process_finish_work(struct process *p)
 }
 
 /* As datadir_upgrade(). After a failure the dying process writes nothing more to its log. */
-static void env_upgrade(struct env *env, bool field_ttls)
+static void env_upgrade(struct env *env, enum identity_mark mark)
 {
     struct process *p = process_of_env(env);
     struct identity next = p->identity;
-    next.upgraded = true;
-    next.field_ttls |= field_ttls;
+    identity_mark(&next, mark);
     int st = identity_save(sim_disk_disk(p->home), &next);
     if (st == 0)
         p->identity = next;

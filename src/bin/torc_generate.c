@@ -327,7 +327,9 @@ static void print_features(struct buffer *out)
         "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
         "member must know the feature first.\n"
         "**A feature cannot be switched off**, and a build that does not know it can no longer be "
-        "a member.\n\n"
+        "a member.\n"
+        "From feature 25 on, such a build also [refuses the data "
+        "directory](operations/upgrade.md#roll-back).\n\n"
         "| Number | Since | Allows | Switched on by |\n|---|---|---|---|\n");
 #define SWITCHED(number, NAME, allows, by) append_feature(out, number, allows, by);
 #define ANNOUNCED(...)

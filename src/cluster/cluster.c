@@ -263,6 +263,8 @@ static void view_make(struct cluster *c)
         CHECK(cluster_state_decode(buffer_slice(&c->newest), &state) == 0); /* once before */
     else
         state = cluster_state_create();
+    if (cluster_state_features(state) & WIRE_FEATURES_FENCED) /* before anything acts on it */
+        shard_fence_directory(c->shard);
     v->state = state;
     v->election_ms = (uint32_t)cluster_setting(state, CLUSTER_SETTING_ELECTION_TIMEOUT);
     if (cluster_state_id(state) == 0 && cluster_founding_timed(c->founding))

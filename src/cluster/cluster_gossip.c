@@ -250,6 +250,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
     /* Who has just started is alive a moment before it says how it is. */
     k.peer.draining = g->meta.len == 0 && g->peer.reach == CLUSTER_ALIVE;
     if (meta_decode(g->meta, &k.meta)) {
+        k.peer.features = k.meta.features;
         k.peer.draining = k.meta.draining;
         k.peer.entering = k.meta.cluster == 0 || k.meta.promised != 0;
         k.peer.disk_short = k.meta.disk_short;

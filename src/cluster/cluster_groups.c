@@ -122,6 +122,19 @@ static bool pulses(const struct shard *s, uint64_t node)
     return knows(s, node, WIRE_FEATURE_PULSE);
 }
 
+/* A member that was down at the switch has no fence, so an older build may have been started there.
+ * The state has what the member knew before; gossip counts only if it is of the linked process. */
+static bool may_be_too_old(const struct shard *s, uint64_t node)
+{
+    const struct cluster_state *state = state_of(s);
+    uint64_t needed = state != NULL ? cluster_state_features(state) & WIRE_FEATURES_FENCED : 0;
+    if (needed == 0)
+        return false;
+    const struct cluster_peer *peer = cluster_view_peer(s->view, node);
+    return peer == NULL || (needed & ~peer->features) != 0 ||
+           (s->env->ops->link_boot != NULL && s->env->ops->link_boot(s->env, node) != peer->boot);
+}
+
 const struct groups_cluster cluster_of_groups = {
     .members = members,
     .draining = draining,
@@ -138,4 +151,5 @@ const struct groups_cluster cluster_of_groups = {
     .compares = compares,
     .knows_auto = knows_auto,
     .pulses = pulses,
+    .may_be_too_old = may_be_too_old,
 };

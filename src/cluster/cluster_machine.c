@@ -60,6 +60,24 @@ static void upgrade_for(struct cluster *c, const struct cluster_state *s)
         shard_upgrade_directory(c->shard);
     if (cluster_state_features(s) >> WIRE_FEATURE_FIELD_TTL & 1)
         shard_upgrade_for_field_ttls(c->shard);
+    if (cluster_state_features(s) & WIRE_FEATURES_FENCED)
+        shard_fence_directory(c->shard);
+}
+
+/* Not CLUSTER_FEATURE, which may yet be refused. */
+static bool fences(struct slice command)
+{
+    return command.len >= 2 && command.data[1] >= CLUSTER_LIBRARIES;
+}
+
+static bool row_fences(uint32_t keyspace, struct slice key, const struct record *record)
+{
+    struct cluster_state *state = NULL;
+    bool fenced = keyspace == ROW_KEYSPACE_CLUSTER &&
+                  cluster_state_decode(record->value, &state) == 0 &&
+                  (cluster_state_features(state) & WIRE_FEATURES_FENCED) != 0;
+    cluster_state_free(state);
+    return fenced;
 }
 
 /* --- the machine --- */
@@ -192,7 +210,12 @@ void cluster_machine_load(struct cluster *c)
 void cluster_machine_init(struct cluster *c)
 {
     c->machine = (struct group_machine){
-        .prepare = machine_prepare, .apply = machine_apply, .loaded = machine_loaded};
+        .prepare = machine_prepare,
+        .apply = machine_apply,
+        .loaded = machine_loaded,
+        .fences = fences,
+        .row_fences = row_fences,
+    };
     c->load_wanted = true;
 }
 

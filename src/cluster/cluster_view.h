@@ -55,6 +55,7 @@ struct cluster_token_key {
 struct cluster_peer {
     uint64_t node;
     uint64_t boot;
+    uint64_t features; /* that the process of that boot knows; 0: it has not said */
     uint64_t heard_us; /* monotonic, 0: never */
     int64_t clock_ahead_ms;
     uint16_t version_min, version_max; /* of the peers' protocol */

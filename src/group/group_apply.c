@@ -29,6 +29,7 @@
 #include "group/group_barrier.h"
 #include "group/group_pins.h"
 #include "group/group_repair.h"
+#include "node/fenced_row.h"
 #include "node/node.h"
 
 #define ENTRY_FORMAT       1
@@ -302,6 +303,8 @@ void group_write(struct group_apply *apply, const struct key *key, const struct 
     CHECK(key->partition == g->partition);
     if (unlikely(record->flags & RECORD_TYPED))
         shard_upgrade_directory(g->shard);
+    if (unlikely(fenced_row(key->keyspace, key->bytes, record)))
+        shard_fence_directory(g->shard);
     if (record->flags & RECORD_TOMBSTONE)
         node_ask_reserve(g->shard->node);
     struct record put = *record;
@@ -379,6 +382,22 @@ static int command_next(struct slice *data, struct slice *ret_command)
     size_t all = GROUP_COMMAND_HEAD_BYTES + len;
     *data = slice_make(data->data + all, data->len - all);
     return 0;
+}
+
+void group_mark_directory(struct group *g, struct slice entry)
+{
+    const struct group_machine *machine = group_machine(g);
+    struct slice command;
+    if (entry.len < GROUP_ENTRY_HEAD_BYTES)
+        return;
+    if (entry.data[0] > GROUP_ENTRY_FORMAT_FIRST)
+        shard_upgrade_directory(g->shard);
+    else if (likely(machine->is_newer != NULL))
+        return; /* what fences would be newer, too */
+    entry = slice_make(entry.data + GROUP_ENTRY_HEAD_BYTES, entry.len - GROUP_ENTRY_HEAD_BYTES);
+    while (machine->fences != NULL && command_next(&entry, &command) == 0)
+        if (unlikely(machine->fences(command)))
+            shard_fence_directory(g->shard);
 }
 
 /* Whether it is all well formed, and all rows are in memory: 0, ST_COLD (they are being fetched),

@@ -408,6 +408,8 @@ void group_forget_below(struct group *g, uint64_t lsn);
 void group_flush_entry(struct group *g);         /* what is queued becomes an entry */
 bool group_barrier_waits(const struct group *g); /* for entries that are not applied yet */
 void group_proposed(struct group *g, uint64_t index);
+/* Before the entry is logged, so that no build opens the log that would skip it. */
+void group_mark_directory(struct group *g, struct slice entry);
 void group_apply_ready(struct group *g);
 void group_proposals_end(struct group *g, int queued_st, int waiting_st);
 void group_proposals_passed(struct group *g, uint64_t index); /* a snapshot went past them */
@@ -523,8 +525,8 @@ uint64_t groups_paced_us(const struct groups *gs); /* it comes then; UINT64_MAX:
 /* The steps that a snapshot and a repair share. After the last one the rows are at `index`. */
 void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offset,
                      struct slice data);
-void group_rows_finish(struct engine_install *rows, uint64_t index, uint64_t index_term,
-                       const struct raft_config *config);
+void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t index,
+                       uint64_t index_term, const struct raft_config *config);
 void group_rows_replaced(struct group *g, uint64_t index);
 /* The pause after this node has failed to store a copy. The next may fail too, and slows writers.
  */

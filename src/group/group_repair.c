@@ -212,8 +212,10 @@ static void take_rows(struct group *g, struct group_repair *x, const struct mess
         copy_fail(x, "the other replica has sent rows of a wrong index", 0);
         return;
     }
-    const struct engine_install_options options = {
-        .partition = g->partition, .done = on_step, .ctx = x};
+    const struct engine_install_options options = {.partition = g->partition,
+                                                   .notable = group_machine(g)->row_fences,
+                                                   .done = on_step,
+                                                   .ctx = x};
     if (x->rows == NULL)
         x->rows = engine_install_create(g->shard->engine, &options);
     x->phase = FEEDS;
@@ -280,7 +282,7 @@ static void swap_begin(struct group *g, struct group_repair *x)
         return;
     x->phase = SWAPS;
     raft_config_at(g->raft, x->index, &config);
-    group_rows_finish(x->rows, x->index, group_log_term(&g->log, x->index), &config);
+    group_rows_finish(g, x->rows, x->index, group_log_term(&g->log, x->index), &config);
 }
 
 static void plant_log_reset(struct group *g, uint64_t index)

@@ -47,14 +47,16 @@ void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offs
     engine_install_feed(rows, data);
 }
 
-void group_rows_finish(struct engine_install *rows, uint64_t index, uint64_t index_term,
-                       const struct raft_config *config)
+void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t index,
+                       uint64_t index_term, const struct raft_config *config)
 {
     BUFFER_AUTO struct buffer meta = {0};
     buffer_append_u8(&meta, META_FORMAT);
     buffer_append_u64(&meta, index);
     buffer_append_u64(&meta, index_term);
     raft_config_encode(&meta, config);
+    if (engine_install_has_notable(rows))
+        shard_fence_directory(g->shard);
     engine_install_finish(rows, index, buffer_slice(&meta));
 }
 
@@ -96,7 +98,7 @@ static void finish(struct group *g, struct group_install *x)
         return;
     }
     x->finishing = true;
-    group_rows_finish(x->rows, x->index, x->index_term, &x->config);
+    group_rows_finish(g, x->rows, x->index, x->index_term, &x->config);
 }
 
 static void install_step(struct engine_install *rows, int st)
@@ -138,6 +140,7 @@ static struct group_install *install_create(struct group *g, uint64_t from,
     const struct engine_install_options options = {
         .partition = g->partition,
         .keep_rows = PLANTED(install_keeps_old_rows),
+        .notable = group_machine(g)->row_fences,
         .done = install_step,
         .ctx = x,
     };

@@ -10,9 +10,8 @@ static void act_entries(struct group *g, const struct raft_action *a)
     struct group_work *w = group_awake(g);
     for (unsigned i = 0; i < a->entries.count; i++) {
         const struct raft_entry *e = &a->entries.list[i];
-        if (e->type == RAFT_COMMAND && e->data.len > 0 &&
-            e->data.data[0] > GROUP_ENTRY_FORMAT_FIRST)
-            shard_upgrade_directory(g->shard);
+        if (e->type == RAFT_COMMAND)
+            group_mark_directory(g, e->data);
         group_log_append(&g->log, &g->shard->batch, e);
         uint64_t stamp = e->type == RAFT_COMMAND ? group_log_stamp(e->data) : 0;
         group_time_moved(g, stamp);

@@ -38,6 +38,8 @@ struct groups_cluster {
     /* Its build knows the message timeout_auto (WIRE_FEATURE_AUTO_TRANSFER). */
     bool (*knows_auto)(const struct shard *s, uint64_t node);
     bool (*pulses)(const struct shard *s, uint64_t node); /* it knows WIRE_FEATURE_PULSE */
+    /* Its running build may lack one of WIRE_FEATURES_FENCED that is switched on. */
+    bool (*may_be_too_old)(const struct shard *s, uint64_t node);
 };
 
 struct groups_options {

@@ -95,9 +95,17 @@ bool groups_tell_behind(struct groups *gs, uint64_t node, const struct raft_mess
     return taken;
 }
 
+/* A build that would skip entries gets none, and no votes. It still gets the cluster's state, which
+ * tells it to exit. */
+static bool is_withheld(const struct groups *gs, uint64_t node, const struct raft_message *message)
+{
+    return unlikely(node_fenced(gs->shard->node)) && message->code < MESSAGE_NODE_FIRST &&
+           gs->options.of != NULL && gs->options.of->may_be_too_old(gs->shard, node);
+}
+
 void groups_send(struct groups *gs, uint64_t node, const struct raft_message *message)
 {
-    if (node == 0 || node == gs->options.node)
+    if (node == 0 || node == gs->options.node || is_withheld(gs, node, message))
         return;
     struct groups_peer *peer = map64_get(gs->peers, node);
     if (peer == NULL && map64_count(gs->peers) >= PEERS_MAX)

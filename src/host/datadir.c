@@ -553,24 +553,24 @@ int datadir_reserve(struct datadir *dir, uint64_t now_ms, uint64_t wanted, bool 
     return st;
 }
 
-int datadir_upgrade(struct datadir *dir, bool field_ttls)
+int datadir_upgrade(struct datadir *dir, enum identity_mark mark)
 {
+    static const char *const lacked[] = {[IDENTITY_UPGRADED] = "collections",
+                                         [IDENTITY_FENCED] = "the features above 31",
+                                         [IDENTITY_FIELD_TTLS] = "field TTLs"};
     pthread_mutex_lock(&identity_lock);
     struct identity next = dir->identity;
-    next.upgraded = true;
-    next.field_ttls |= field_ttls;
-    bool saved = field_ttls ? dir->identity.field_ttls : dir->identity.upgraded;
+    bool saved = !identity_mark(&next, mark);
     int st = saved ? 0 : identity_save(dir->disk, &next);
     if (st == ST_NOSPACE) {
         ballast_take(&dir->ballast);
         st = identity_save(dir->disk, &next);
     }
     if (st == 0 && !saved) {
-        dir->identity.upgraded = true;
-        dir->identity.field_ttls = next.field_ttls;
+        identity_mark(&dir->identity, mark);
         log_event(LOG_NOTICE, "directory_upgraded",
                   "path=%s text=builds without %s refuse this directory from now on", dir->path,
-                  field_ttls ? "field TTLs" : "collections");
+                  lacked[mark]);
     }
     pthread_mutex_unlock(&identity_lock);
     return st;

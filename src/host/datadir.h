@@ -67,8 +67,8 @@ int datadir_begin(struct datadir *dir, const struct settings *s, bool log_torn, 
                   uint64_t now_ms);
 /* Reserves stamps as identity_clock_next() says. *ret_moved tells whether clock_max moved. */
 int datadir_reserve(struct datadir *dir, uint64_t now_ms, uint64_t wanted, bool *ret_moved);
-/* Saves the identity as version 2 or 3, unless it is. Any thread; it waits for the disk. */
-int datadir_upgrade(struct datadir *dir, bool field_ttls);
+/* Saves the identity with that mark, unless it has it. Any thread; it waits for the disk. */
+int datadir_upgrade(struct datadir *dir, enum identity_mark mark);
 struct identity datadir_identity(const struct datadir *dir); /* any thread */
 /* The cluster that this directory belongs to; 0: none yet. Once it is set it stays. ST_EXISTS */
 uint64_t datadir_cluster(const struct datadir *dir);

@@ -8,11 +8,22 @@
 #include "base/mem.h"
 #include "base/status.h"
 
-#define MAGIC              "torc-identity "
-#define VERSION_FIRST      1
-#define VERSION_UPGRADED   2
-#define VERSION_FIELD_TTLS 3
-#define CLOCK_STEP_MS      1000 /* 65 million stamps */
+#define MAGIC            "torc-identity "
+#define VERSION_FIRST    1
+#define VERSION_UPGRADED 2
+#define VERSION_FENCED   3
+#define SUFFIX_BYTES     3    /* of `boot` */
+#define CLOCK_STEP_MS    1000 /* 65 million stamps */
+
+bool identity_mark(struct identity *id, enum identity_mark mark)
+{
+    bool had = id->field_ttls || (mark == IDENTITY_UPGRADED && id->upgraded) ||
+               (mark == IDENTITY_FENCED && id->fenced);
+    id->upgraded |= mark != IDENTITY_FENCED;
+    id->fenced |= mark != IDENTITY_UPGRADED;
+    id->field_ttls |= mark == IDENTITY_FIELD_TTLS;
+    return !had;
+}
 
 enum identity_log identity_log(const struct identity *id, const struct identity_past *past)
 {
@@ -49,8 +60,10 @@ uint64_t identity_clock_next(const struct identity *id, uint64_t now_ms, uint64_
 void identity_encode(struct buffer *out, const struct identity *id)
 {
     size_t from = out->len;
+    bool fits = strlen(id->boot_id) + SUFFIX_BYTES < sizeof(id->boot_id);
+    const char *suffix = !id->fenced || id->field_ttls || !fits ? "" : id->upgraded ? "-v2" : "-v1";
     buffer_printf(out, MAGIC "%d\ncluster=",
-                  id->field_ttls ? VERSION_FIELD_TTLS
+                  id->fenced     ? VERSION_FENCED
                   : id->upgraded ? VERSION_UPGRADED
                                  : VERSION_FIRST);
     for (size_t i = 0; i < sizeof(id->cluster_id); i++)
@@ -59,8 +72,8 @@ void identity_encode(struct buffer *out, const struct identity *id)
                   (unsigned long long)id->node_id, (unsigned long long)id->log_id, id->log_ready,
                   (unsigned long long)id->actor);
     CHECK(strlen(id->boot_id) < sizeof(id->boot_id));
-    buffer_printf(out, "boot=%s\nclean=%d\ndurable=%d\nclock=%016llx\n", id->boot_id, id->clean,
-                  id->durable, (unsigned long long)id->clock_max);
+    buffer_printf(out, "boot=%s%s\nclean=%d\ndurable=%d\nclock=%016llx\n", id->boot_id, suffix,
+                  id->clean, id->durable, (unsigned long long)id->clock_max);
     uint32_t crc = crc32c(0, out->data + from, out->len - from);
     buffer_printf(out, "crc=%08x\n", crc);
 }
@@ -130,6 +143,17 @@ static int identity_boot_line(struct slice *text, char *boot_id)
     return 0;
 }
 
+static void identity_take_suffix(struct identity *id)
+{
+    size_t len = strlen(id->boot_id);
+    char *suffix = id->boot_id + (len >= SUFFIX_BYTES ? len - SUFFIX_BYTES : 0);
+    if (!id->fenced || (strcmp(suffix, "-v1") != 0 && strcmp(suffix, "-v2") != 0))
+        return;
+    id->field_ttls = false;
+    id->upgraded = strcmp(suffix, "-v2") == 0;
+    *suffix = 0;
+}
+
 static int identity_cluster_line(struct slice *text, uint8_t *cluster_id)
 {
     struct slice value;
@@ -158,10 +182,10 @@ static int identity_version(struct slice *text, struct identity *id)
             return ST_CORRUPT;
         version = version * 10 + (value.data[i] - '0');
     }
-    if (version > VERSION_FIELD_TTLS)
+    if (version > VERSION_FENCED)
         return ST_VERSION;
     id->upgraded = version >= VERSION_UPGRADED;
-    id->field_ttls = version >= VERSION_FIELD_TTLS;
+    id->fenced = id->field_ttls = version >= VERSION_FENCED;
     return 0;
 }
 
@@ -201,6 +225,7 @@ int identity_decode(struct slice text, struct identity *ret_id)
     if (identity_line(&rest, "crc=", &value) != 0 || rest.len != 0 ||
         identity_hex(value, 8, &crc) != 0 || crc != crc32c(0, text.data, covered))
         return ST_CORRUPT;
+    identity_take_suffix(&id);
     *ret_id = id;
     return 0;
 }

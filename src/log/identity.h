@@ -15,7 +15,13 @@
  * The first line ends in the format version; a newer one is refused before anything else is read.
  * Version 2 has the same lines. It says that the directory is *upgraded*: it may hold collections
  * or keyspaces of one partition, which a build that knows only version 1 would damage.
- * Version 3 says that it may also hold hashes with field TTLs.
+ * Version 3 says that it is *fenced*: it may hold what a build without the features above 31
+ * (wire/features.def) would skip or misread.
+ *
+ * Release 43ac933f takes version 3 to mean collections and field TTLs, and refuses any other line.
+ * So a directory that is fenced without field TTLs has "-v1" or "-v2" at the end of `boot`: the
+ * version that says what else it holds. That release may write field TTLs unasked, but first
+ * replaces `boot`. If it starts after a kill, it assumes that the machine has restarted too.
  *
  * Every line is there, once, in this order. It is saved when the process starts (clean=0) and when
  * it ends (clean=1), and whenever the clock's reservation is used up.
@@ -38,8 +44,8 @@
 #define IDENTITY_CLOCK_AHEAD_MS 20000
 
 struct identity {
-    bool upgraded;   /* version 2; it never goes back */
-    bool field_ttls; /* version 3, which is upgraded too */
+    bool upgraded, fenced; /* these three never go back */
+    bool field_ttls;       /* implies the other two */
     uint8_t cluster_id[16];
     uint64_t node_id;
     uint64_t log_id;
@@ -50,6 +56,10 @@ struct identity {
     bool durable;       /* every run with this actor acknowledged only what was synced */
     uint64_t clock_max; /* hybrid clock: no stamp above was given; start above */
 };
+
+enum identity_mark { IDENTITY_UPGRADED, IDENTITY_FENCED, IDENTITY_FIELD_TTLS };
+/* Returns false if it had that mark already. */
+bool identity_mark(struct identity *id, enum identity_mark mark);
 
 /* What is known at a start about the time since the last one. */
 struct identity_past {

@@ -79,6 +79,12 @@ uint32_t peers_link(const struct peers *p, uint64_t node)
     return changes % 2 == 1 ? changes : 0;
 }
 
+uint64_t peers_link_boot(const struct peers *p, uint64_t node)
+{
+    const struct peers_up *slot = peers_up(p, node);
+    return slot != NULL ? atomic_load_explicit(&slot->boot, memory_order_relaxed) : 0;
+}
+
 struct peers_up *peers_up_make(struct peers *p, uint64_t node)
 {
     struct peers_up *slot = up_slot(p, node);
@@ -87,19 +93,21 @@ struct peers_up *peers_up_make(struct peers *p, uint64_t node)
     return slot;
 }
 
-static void up_set(struct peers *p, uint64_t node, bool up)
+static void up_set(struct peers *p, const struct peer *peer, bool up)
 {
-    struct peers_up *slot = peers_up_make(p, node);
+    struct peers_up *slot = peers_up_make(p, peer->node);
     if (slot == NULL)
         return; /* more nodes came and went than there are slots: it is not reached by asks */
     uint32_t changes = atomic_load_explicit(&slot->changes, memory_order_relaxed);
+    atomic_store_explicit(&slot->boot, up ? peer->out->handshake.peer.boot : 0,
+                          memory_order_relaxed);
     if ((changes % 2 == 1) != up)
         atomic_store_explicit(&slot->changes, changes + 1, memory_order_release);
 }
 
 void peers_node_link(struct peers *p, struct peer *peer, bool up)
 {
-    up_set(p, peer->node, up);
+    up_set(p, peer, up);
     if (p->options.handlers.link != NULL)
         p->options.handlers.link(p->options.ctx, peer->node, up);
 }

@@ -43,6 +43,7 @@ struct peers_up {
     atomic_uint_least64_t node; /* 0: free */
     struct peer_backlog backlog;
     atomic_uint_least32_t changes;
+    atomic_uint_least64_t boot; /* peers_link_boot() */
     atomic_uint_least8_t tls;   /* enum env_tls */
     atomic_uint_least64_t late; /* bytes of late frames for it that wait; any thread */
 };

@@ -11,6 +11,7 @@
 
 #include "base/heap.h"
 #include "base/work.h"
+#include "log/identity.h"
 #include "log/log.h"
 
 struct env;
@@ -57,9 +58,9 @@ struct env_ops {
      * tells where its records are. On failure the log is broken: nothing of this batch may be
      * acknowledged, and the env ends the process. */
     int (*persist)(struct env *env, struct log_batch *batch, uint64_t *ret_lsn);
-    /* Saves the identity as upgraded (log/identity.h), and waits for the disk. On failure the env
-     * ends the process. NULL: no identity is kept. */
-    void (*upgrade)(struct env *env, bool field_ttls);
+    /* Saves the identity with that mark (log/identity.h), and waits for the disk. On failure the
+     * env ends the process. NULL: no identity is kept. */
+    void (*upgrade)(struct env *env, enum identity_mark mark);
     /* Position the log is synced to. When it moves, shard_synced() is called. */
     uint64_t (*synced_lsn)(struct env *env);
     /* Asks for a sync of all that was persisted so far, soon and whatever the policy. */
@@ -76,6 +77,8 @@ struct env_ops {
     /* 0: no link to that node stands now, frames to it are lost; else a number that is another one
      * once that link is broken, with what was under way on it perhaps lost. NULL: not known. */
     uint32_t (*link)(struct env *env, uint64_t node);
+    /* The boot number of the process that the link leads to; 0: none stands. NULL: not known. */
+    uint64_t (*link_boot)(struct env *env, uint64_t node);
     enum env_tls (*tls)(struct env *env, uint64_t node); /* NULL: fine */
     /* true: the log surely takes one record of `bytes` more, beside SHARD_BATCH_BYTES_MAX that the
      * batch may hold already, and keeps that for this shard until it is written or log_room is

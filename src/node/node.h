@@ -192,11 +192,11 @@ struct node_options {
     struct settings *settings; /* the node's from now on to read; changed through CONFIG SET */
     unsigned shards;
     unsigned partitions;
-    bool durable;              /* there is a log */
-    bool upgraded, field_ttls; /* as the identity says */
-    bool commit_on_sync;       /* fsync always: a turn is committed when it is synced */
-    uint64_t actor;            /* of dots; 0: each partition goes on with the one it had */
-    uint64_t hlc_floor;        /* the last reservation persisted: stamps are above it; 0: none */
+    bool durable;                      /* there is a log */
+    bool upgraded, fenced, field_ttls; /* as the identity says */
+    bool commit_on_sync;               /* fsync always: a turn is committed when it is synced */
+    uint64_t actor;                    /* of dots; 0: each partition goes on with the one it had */
+    uint64_t hlc_floor; /* the last reservation persisted: stamps are above it; 0: none */
     uint64_t hash_seed;
     uint64_t now_ms;
     uint64_t clock_kept; /* what `clock_kept` of struct node was before the restart; 0: not known */
@@ -216,6 +216,7 @@ struct node {
     unsigned places;
     bool durable, commit_on_sync;
     bool upgraded;            /* atomic: node_upgraded() */
+    bool fenced;              /* atomic: node_fenced() */
     bool field_ttls;          /* atomic: node_has_field_ttls() */
     bool loading;             /* commands get -LOADING; atomic: node_loading() */
     const char *awaited_name; /* advertise-host, while the start waits for it; relaxed atomic */
@@ -321,6 +322,12 @@ static inline bool node_loading(const struct node *node)
 static inline bool node_upgraded(const struct node *node)
 {
     return __atomic_load_n(&node->upgraded, __ATOMIC_ACQUIRE);
+}
+
+/* Builds without the features above 31 refuse its directory: shard_fence_directory(). */
+static inline bool node_fenced(const struct node *node)
+{
+    return __atomic_load_n(&node->fenced, __ATOMIC_ACQUIRE);
 }
 
 /* It may hold hashes with field TTLs: shard_upgrade_for_field_ttls(). */

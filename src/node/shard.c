@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "node/config.h"
+#include "node/fenced_row.h"
 #include "node/latency.h"
 #include "node/log_splice.h"
 #include "node/shard_loan.h"
@@ -378,23 +379,30 @@ static void batch_add(struct shard *s, const struct record_op *op)
         shard_batch_write(s);
 }
 
-void shard_upgrade_directory(struct shard *s)
+static void mark_directory(struct shard *s, enum identity_mark mark, bool *marked)
 {
-    if (likely(node_upgraded(s->node)))
+    if (likely(__atomic_load_n(marked, __ATOMIC_ACQUIRE)))
         return;
     if (s->node->durable && s->env->ops->upgrade != NULL)
-        s->env->ops->upgrade(s->env, false);
-    __atomic_store_n(&s->node->upgraded, true, __ATOMIC_RELEASE);
+        s->env->ops->upgrade(s->env, mark);
+    __atomic_store_n(marked, true, __ATOMIC_RELEASE);
+}
+
+void shard_upgrade_directory(struct shard *s)
+{
+    mark_directory(s, IDENTITY_UPGRADED, &s->node->upgraded);
+}
+
+void shard_fence_directory(struct shard *s)
+{
+    mark_directory(s, IDENTITY_FENCED, &s->node->fenced);
 }
 
 void shard_upgrade_for_field_ttls(struct shard *s)
 {
-    if (likely(node_has_field_ttls(s->node)))
-        return;
     shard_upgrade_directory(s);
-    if (s->node->durable && s->env->ops->upgrade != NULL)
-        s->env->ops->upgrade(s->env, true);
-    __atomic_store_n(&s->node->field_ttls, true, __ATOMIC_RELEASE);
+    mark_directory(s, IDENTITY_FIELD_TTLS, &s->node->field_ttls);
+    shard_fence_directory(s);
 }
 
 /* The next record of the partition's history. */
@@ -407,6 +415,8 @@ static void put_record(struct shard *s, struct shard *owner, struct engine_parti
     CHECK(record->value.len <= VALUE_BYTES_MAX);
     if (unlikely(record->flags & RECORD_TYPED))
         shard_upgrade_directory(s);
+    if (unlikely(fenced_row(key->keyspace, key->bytes, record)))
+        shard_fence_directory(s);
     p->index++;
     p->last_write_turn = owner->turn;
     if (owner != s) {

@@ -214,7 +214,9 @@ bool shard_batch_takes(struct shard *s, uint64_t bytes);
  * would damage. The first call in the life of a data directory waits for the disk. Typed rows,
  * entries of a later format than the first, and snapshots of upgraded nodes call it themselves. */
 void shard_upgrade_directory(struct shard *s);
-/* The same before the first field TTL is written, or its feature is stored as switched on. */
+/* The same for a build without the features above 31. It implies no collections. */
+void shard_fence_directory(struct shard *s);
+/* Both, before the first field TTL is written, or its feature is stored as switched on. */
 void shard_upgrade_for_field_ttls(struct shard *s);
 
 /* A LOG_META record of the node in this turn's batch. */

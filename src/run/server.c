@@ -136,10 +136,10 @@ static int64_t clock_own_ms(void)
 }
 
 /* The write that needs it cannot be refused any more, so a failure is that of the log. */
-static void directory_upgrade(void *ctx, bool field_ttls)
+static void directory_upgrade(void *ctx, enum identity_mark mark)
 {
     struct server *server = ctx;
-    int st = datadir_upgrade(&server->dir, field_ttls);
+    int st = datadir_upgrade(&server->dir, mark);
     if (st == 0)
         return;
     log_event(LOG_ERROR, "log_broken", "while=saving %s error=%s", IDENTITY_FILE, status_text(st));
@@ -157,6 +157,7 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         .partitions = server->durable ? server->dir.partitions : (unsigned)s->partitions,
         .durable = server->durable,
         .upgraded = server->dir.identity.upgraded,
+        .fenced = server->dir.identity.fenced,
         .field_ttls = server->dir.identity.field_ttls,
         .commit_on_sync = server->durable && s->fsync == FSYNC_ALWAYS,
         .hlc_floor = !server->durable ? 0

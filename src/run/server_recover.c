@@ -210,6 +210,8 @@ int server_recover(struct server *server, char error[CONFIG_ERROR_BYTES])
     bool first = !server->dir.identity.log_ready; /* start: nothing ended before */
     st = datadir_begin(&server->dir, server->settings, report.torn, report.loss || report.gap,
                        server->shared.node->start_wall_ms);
+    if (st == 0 && server->shared.node->libraries.len > 0) /* 43ac933f did not fence them */
+        st = datadir_upgrade(&server->dir, IDENTITY_FENCED);
     if (st == 0 && report.gap) /* accepted once and for all */
         st = datadir_log_needed(&server->dir, report.start_lsn);
     if (st < 0) {

@@ -47,10 +47,10 @@ static int real_persist(struct env *env, struct log_batch *batch, uint64_t *ret_
     return committer_append(t->shared->committer, t->shard->id, batch, ret_lsn);
 }
 
-static void real_upgrade(struct env *env, bool field_ttls)
+static void real_upgrade(struct env *env, enum identity_mark mark)
 {
     const struct shard_thread_shared *shared = of_env(env)->shared;
-    shared->upgrade(shared->ctx, field_ttls);
+    shared->upgrade(shared->ctx, mark);
 }
 
 static uint64_t real_synced_lsn(struct env *env)
@@ -99,6 +99,12 @@ static uint32_t real_link(struct env *env, uint64_t node)
 {
     const struct shard_thread *t = of_env(env);
     return t->shared->peers != NULL ? peers_link(t->shared->peers, node) : 0;
+}
+
+static uint64_t real_link_boot(struct env *env, uint64_t node)
+{
+    const struct peers *peers = of_env(env)->shared->peers;
+    return peers != NULL ? peers_link_boot(peers, node) : 0;
 }
 
 static enum env_tls real_tls(struct env *env, uint64_t node)
@@ -227,6 +233,7 @@ const struct env_ops shard_env_ops = {
     .send_behind = real_send_behind,
     .backlog = real_backlog,
     .link = real_link,
+    .link_boot = real_link_boot,
     .tls = real_tls,
     .log_room = real_log_room,
     .log_lack = real_log_lack,

@@ -55,7 +55,8 @@ struct shard_thread_shared {
     bool core_each;                        /* there are more cores than shards */
     bool io_uring;                         /* for clients' connections, if a thread can have it */
     void (*shutdown)(void *ctx, bool now); /* from any thread */
-    void (*upgrade)(void *ctx, bool field_ttls); /* as that of struct env_ops; from any thread */
+    void (*upgrade)(void *ctx,
+                    enum identity_mark mark); /* as that of struct env_ops; from any thread */
     /* A shard's thread waits for the disk, and most commands with it: new clients are given to
      * take_over(), on the thread that accepted them. */
     atomic_bool stands_in;

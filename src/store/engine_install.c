@@ -40,7 +40,7 @@ struct engine_install {
     uint64_t rows, cursor;
     uint32_t highest[ENGINE_HALVES]; /* of clients' keyspaces among them */
     uint32_t crc;
-    bool headed, ended;
+    bool headed, ended, notable;
 };
 
 /* --- the stream, on a worker --- */
@@ -80,6 +80,7 @@ static int add_row(struct engine_install *x, uint32_t keyspace, struct slice key
     if (keyspace < ROW_KEYSPACE_OWN_FIRST)
         x->highest[engine_half_of(keyspace)] = keyspace;
     buffer_append_u64(&x->hashes, key_hash(x->e->options.hash_seed, keyspace, key));
+    x->notable |= x->options.notable != NULL && x->options.notable(keyspace, key, &decoded);
     x->rows++;
     return x->e->tier->ops->bulk_add(x->bulk, buffer_slice(&x->row), record);
 }
@@ -399,6 +400,11 @@ bool engine_installs_turn(struct engine *e)
     }
     x = first_install(e);
     return x != NULL && (x->phase == FORGET || (x->phase == WAIT && !flush_running(e)));
+}
+
+bool engine_install_has_notable(const struct engine_install *x)
+{
+    return x->notable;
 }
 
 bool engine_install_busy(const struct engine_install *x)

@@ -20,6 +20,9 @@ enum wire_feature {
 #include "wire/features.def"
 };
 
+/* If one of these is switched on, data directories are fenced (log/identity.h). */
+#define WIRE_FEATURES_FENCED (UINT64_MAX << (WIRE_FEATURE_PULSE + 1))
+
 /* Version 1 is the first, so it has nobody before it. */
 #define WIRE_VERSION      1
 #define WIRE_VERSION_NEXT (WIRE_VERSION + 1)

@@ -204,6 +204,7 @@ static void host_view(struct host *h)
     for (unsigned i = 1; i <= h->rig->count; i++)
         view->peers[view->peer_count++] =
             (struct cluster_peer){.node = i,
+                                  .features = wire_versions.features,
                                   .reach = h->rig->dead >> i & 1 ? CLUSTER_DEAD : CLUSTER_ALIVE,
                                   .disk_short = h->rig->disk_short >> i & 1};
     view->disk_short = h->rig->disk_short != 0;

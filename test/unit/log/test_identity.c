@@ -69,6 +69,30 @@ static void test_upgraded(void **state)
     assert_same(&id, &sample);
 }
 
+/* In any order of marks the text says exactly those, in the versions that 43ac933f reads. */
+static void test_marks(void **state)
+{
+    static const char *const heads[] = {"torc-identity 2\n", "torc-identity 3\n",
+                                        "torc-identity 3\n"};
+    for (unsigned first = 0; first <= IDENTITY_FIELD_TTLS; first++) {
+        for (unsigned second = 0; second <= IDENTITY_FIELD_TTLS; second++) {
+            BUFFER_AUTO struct buffer text = {0};
+            struct identity id = sample;
+            assert_true(identity_mark(&id, first));
+            assert_int_equal(identity_mark(&id, second),
+                             first != second && first != IDENTITY_FIELD_TTLS);
+            identity_encode(&text, &id);
+            assert_memory_equal(text.data, heads[first > second ? first : second], 16);
+            assert_int_equal(identity_decode(buffer_slice(&text), &id), 0);
+            assert_int_equal(id.upgraded, first != IDENTITY_FENCED || second != IDENTITY_FENCED);
+            assert_int_equal(id.fenced, first != IDENTITY_UPGRADED || second != IDENTITY_UPGRADED);
+            assert_int_equal(id.field_ttls,
+                             first == IDENTITY_FIELD_TTLS || second == IDENTITY_FIELD_TTLS);
+            assert_same(&id, &sample);
+        }
+    }
+}
+
 static void test_every_damage_is_noticed(void **state)
 {
     BUFFER_AUTO struct buffer text = {0};
@@ -182,6 +206,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_text),
         cmocka_unit_test(test_upgraded),
+        cmocka_unit_test(test_marks),
         cmocka_unit_test(test_every_damage_is_noticed),
         cmocka_unit_test(test_newer_and_foreign),
         cmocka_unit_test(test_save_is_atomic),
