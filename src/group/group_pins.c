@@ -161,7 +161,7 @@ void group_pins_snapshot(struct group *g, uint64_t follower, uint64_t index)
     pin_attempt(g, pin, pin->copy.attempt + 1);
     pin->copy.kind = GROUP_COPY_SNAPSHOT;
     pin->from = index;
-    pin->holds = true;
+    pin->holds = pin->copy.moves = true;
 }
 
 void group_pins_repair(struct group *g, const struct raft_message *m)
@@ -244,9 +244,7 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     } else if (copies || (done > 0 && match < ps->flushed && pooled_weight(g, ps) > 0)) {
         pin->catches_up = true;
     }
-    bool stalls =
-        pin->catches_up && now_us < pin->moved_us + HOLD_US &&
-        __atomic_load_n(&node->log_kept, __ATOMIC_RELAXED) < 2 * g->of->options.log_pool_bytes;
+    bool stalls = pin->catches_up && now_us < pin->moved_us + HOLD_US;
     pin->holds = (c->moves || stalls) && pin->from != UINT64_MAX;
     if (PLANTED(pin_ends_early) && !copies)
         pin->holds = pin->catches_up = false;
@@ -380,10 +378,15 @@ uint64_t group_pins_look(struct group *g)
 
 uint64_t group_pins_held(const struct group *g)
 {
-    const struct group_pins *ps = node_disk_short(g->shard->node) ? NULL : pins_of(g);
+    const struct node *node = g->shard->node;
+    const struct group_pins *ps = node_disk_short(node) ? NULL : pins_of(g);
+    bool room =
+        __atomic_load_n(&node->log_kept, __ATOMIC_RELAXED) < 2 * g->of->options.log_pool_bytes;
     uint64_t held = UINT64_MAX;
-    for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++)
-        held = ps->list[i].holds ? least(held, ps->list[i].from) : held;
+    for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++) {
+        const struct group_pin *pin = &ps->list[i];
+        held = pin->holds && (pin->copy.moves || room) ? least(held, pin->from) : held;
+    }
     return held;
 }
 
