@@ -85,10 +85,13 @@ static uint64_t bytes_between(const struct group *g, uint64_t after, uint64_t la
     return bytes;
 }
 
-uint64_t group_pins_log_weight(const struct group *g)
+uint64_t group_pins_weight_after(const struct group *g, uint64_t index)
 {
-    uint64_t count = group_log_last(&g->log) - g->log.state.base_index;
-    return group_log_bytes(&g->log) + count * entry_weight(g);
+    uint64_t last = group_log_last(&g->log), count = last - index;
+    if (count == 0)
+        return 0;
+    return scaled(group_log_bytes(&g->log), count, last - g->log.state.base_index) +
+           count * entry_weight(g);
 }
 
 /* Of the flushed entries, beyond what each group may keep. */

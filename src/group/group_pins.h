@@ -33,6 +33,7 @@ void group_pins_wrote(struct group *g, uint64_t bytes, bool new_entry);
 bool group_pins_hurry(const struct group *g); /* writers wait for a copy, or are about to */
 void group_pins_end(struct group *g);
 
-uint64_t group_pins_log_weight(const struct group *g); /* of the whole log */
+/* Of the log's entries after that index, taken to be of its average size. */
+uint64_t group_pins_weight_after(const struct group *g, uint64_t index);
 /* Changes a share of a counter of the node, such as log_kept. Returns the counter's new value. */
 uint64_t group_pins_share(uint64_t *counter, uint64_t *inout_share, uint64_t share);

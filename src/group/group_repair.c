@@ -362,7 +362,8 @@ static uint64_t backlog_end(const struct group *g, const struct group_repair *x)
 static void spill(struct group *g, struct group_repair *x)
 {
     bool pauses = group_repair_pauses(g);
-    uint64_t weight = pauses || g->applied < backlog_end(g, x) ? group_pins_log_weight(g) : 0;
+    uint64_t weight =
+        pauses || g->applied < backlog_end(g, x) ? group_pins_weight_after(g, g->applied) : 0;
     uint64_t kept = group_pins_share(&g->shard->node->log_kept, &x->kept_share, weight);
     /* The copy can't end without the entries up to S, nor before a leader has committed one of its
      * own. */
