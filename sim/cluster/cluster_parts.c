@@ -59,6 +59,11 @@ static void part_send(struct env *env, uint64_t node, struct slice frame)
     whole(env)->ops->send(whole(env), node, frame);
 }
 
+static uint32_t part_link(struct env *env, uint64_t node)
+{
+    return whole(env)->ops->link(whole(env), node);
+}
+
 static bool part_log_room(struct env *env, uint64_t bytes)
 {
     return whole(env)->ops->log_room(whole(env), bytes);
@@ -183,6 +188,7 @@ static const struct env_ops part_ops = {
     .sync = part_sync,
     .log_read = part_log_read,
     .send = part_send,
+    .link = part_link,
     .log_room = part_log_room,
     .work = part_work,
     .timer = part_timer,

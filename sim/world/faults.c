@@ -189,11 +189,19 @@ static void unblock(struct faults *f, struct later *l)
     net_unblock(f->net, l->a, l->b);
 }
 
+/* Half of the faults that block links also reset them, so that their senders notice. */
+static void block(struct faults *f, const struct fault *x, unsigned from, unsigned to)
+{
+    net_block(f->net, from + 1, to + 1);
+    if (x->extra >> 40 & 1)
+        net_reset(f->net, from + 1, to + 1);
+}
+
 /* The link is blocked, and comes back some time in the second half: in a random order. */
 static void cut(struct faults *f, const struct fault *x, unsigned from, unsigned to)
 {
     uint64_t order = hash_bytes(x->extra, &(uint64_t){(uint64_t)from << 32 | to}, 8);
-    net_block(f->net, from + 1, to + 1);
+    block(f, x, from, to);
     later(f, x->for_us / 2 + order % (x->for_us / 2 + 1), unblock, from + 1, to + 1);
 }
 
@@ -308,8 +316,8 @@ static bool do_hang(struct faults *f, const struct fault *x)
 static bool do_link(struct faults *f, const struct fault *x)
 {
     unsigned a = x->target, b = (a + 1 + (unsigned)(x->extra % (f->count - 1))) % f->count;
-    net_block(f->net, a + 1, b + 1);
-    net_block(f->net, b + 1, a + 1);
+    block(f, x, a, b);
+    block(f, x, b, a);
     later(f, x->for_us, unblock, a + 1, b + 1);
     later(f, x->for_us, unblock, b + 1, a + 1);
     return true;

@@ -23,11 +23,15 @@ struct link {
     uint64_t clogged_us; /* nothing arrives before */
     uint64_t late_us;    /* the next message arrives then; 0: as it comes */
     unsigned blocks;
+    uint32_t resets;
+    bool reset; /* since its first block */
 };
 
 struct endpoint {
     net_receive receive;
     void *ctx;
+    uint32_t changes; /* of `closed` */
+    bool closed;
 };
 
 struct net {
@@ -216,7 +220,9 @@ const struct net_rates *net_rates(const struct net *n)
 
 void net_block(struct net *n, unsigned from, unsigned to)
 {
-    link_at(n, from, to)->blocks++;
+    struct link *l = link_at(n, from, to);
+    if (l->blocks++ == 0)
+        l->reset = false;
 }
 
 void net_unblock(struct net *n, unsigned from, unsigned to)
@@ -224,6 +230,28 @@ void net_unblock(struct net *n, unsigned from, unsigned to)
     struct link *l = link_at(n, from, to);
     if (l->blocks > 0) /* 0: healed in the meantime */
         l->blocks--;
+}
+
+void net_reset(struct net *n, unsigned from, unsigned to)
+{
+    struct link *l = link_at(n, from, to);
+    CHECK(l->blocks > 0);
+    l->reset = true;
+    l->resets++;
+}
+
+void net_set_closed(struct net *n, unsigned id, bool closed)
+{
+    CHECK(id >= 1 && id <= n->endpoints);
+    n->endpoint[id].closed = closed;
+    n->endpoint[id].changes++;
+}
+
+uint32_t net_link(const struct net *n, unsigned from, unsigned to)
+{
+    const struct link *l = link_at(n, from, to);
+    const struct endpoint *e = &n->endpoint[to];
+    return e->closed || (l->reset && l->blocks > 0) ? 0 : 1 + l->resets + e->changes;
 }
 
 bool net_blocked(const struct net *n, unsigned from, unsigned to)

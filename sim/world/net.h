@@ -3,7 +3,9 @@
  *
  * A message that is not picked for reordering never overtakes an earlier one of its link. A blocked
  * link drops what is sent over it and what is under way; a clogged one holds everything back and
- * delivers it later, as a stalled connection does. */
+ * delivers it later, as a stalled connection does.
+ *
+ * The sender notices neither, unless the connection is reset or the receiver has closed it. */
 #pragma once
 
 #include <stdbool.h>
@@ -42,6 +44,11 @@ const struct net_rates *net_rates(const struct net *n);
 /* Blocks of several partitions add up; each is taken away by itself. */
 void net_block(struct net *n, unsigned from, unsigned to);
 void net_unblock(struct net *n, unsigned from, unsigned to);
+/* The sender sees this blocked link as down, until its last block is taken away. */
+void net_reset(struct net *n, unsigned from, unsigned to);
+/* Links to a closed endpoint are down. Each call gives them a new number. */
+void net_set_closed(struct net *n, unsigned id, bool closed);
+uint32_t net_link(const struct net *n, unsigned from, unsigned to); /* as `link` in node/env.h */
 bool net_blocked(const struct net *n, unsigned from, unsigned to);
 void net_clog(struct net *n, unsigned from, unsigned to, uint64_t until_us);
 /* The next message sent there arrives then and not before, overtaken by those behind it. */

@@ -104,6 +104,7 @@ int process_start(struct process *p)
         process_die(p, stopped ? PROCESS_POWERCUT : PROCESS_KILL);
         return st;
     }
+    net_set_closed(p->options.net, p->options.id, false);
     process_turn_begin(p);
     return 0;
 }
@@ -188,6 +189,8 @@ void process_die(struct process *p, enum process_death how)
     process_log_close(p, false); /* events that the last steps set */
     events_cancel(p);
     disks_after(p, how);
+    if (how != PROCESS_POWERCUT)
+        net_set_closed(p->options.net, p->options.id, true);
     p->state = PROCESS_DOWN;
     p->dying = p->doomed = false;
     p->slow_until_us = p->stall_once_us = p->hung_until_us = 0;

@@ -17,7 +17,8 @@
  * Death: the application is left to run what background work it had under way, with every disk
  * operation failing and nothing leaving the process (process_dying() is true), then it is told to
  * stop; then the disk forgets what a power cut makes it forget, or nothing (kill). A process whose
- * log breaks or that calls shutdown dies after the turn, and stays so until it is started. */
+ * log breaks or that calls shutdown dies after the turn, and stays so until it is started.
+ * Others see their links to a dead process as down, except after a power cut, which is silent. */
 #pragma once
 
 #include <stdbool.h>

@@ -230,6 +230,13 @@ static void env_send(struct env *env, uint64_t node, struct slice frame)
     process_send(process_of_env(env), (unsigned)node, frame);
 }
 
+static uint32_t env_link(struct env *env, uint64_t node)
+{
+    const struct process_options *o = &process_of_env(env)->options;
+    bool exists = node >= 1 && node <= net_endpoints(o->net);
+    return exists ? net_link(o->net, o->id, (unsigned)node) : 0;
+}
+
 static void env_timer(struct env *env, struct env_timer *timer, uint64_t due_us)
 {
     struct process *p = process_of_env(env);
@@ -357,6 +364,7 @@ static const struct env_ops env_ops = {
     .sync = env_sync,
     .log_read = env_log_read,
     .send = env_send,
+    .link = env_link,
     .log_room = env_log_room,
     .work = env_work,
     .timer = env_timer,
