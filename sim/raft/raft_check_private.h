@@ -123,6 +123,9 @@ void check_log_done(struct check_replica *r);
  * it gives, a round that it answers. */
 void check_received(struct raft_check *c, const struct raft_message *m,
                     const struct raft_status *s);
+/* The replica decided at at_us to vote in that term, for another one or for itself. */
+void check_promises_kept(struct raft_check *c, const struct check_replica *r, uint64_t term,
+                         uint8_t flags, uint64_t at_us);
 void check_vote_given(struct raft_check *c, struct check_replica *r, const struct raft_message *m);
 void check_round_answered(struct check_replica *r, uint64_t term, uint64_t round);
 void check_promise_given(struct check_replica *r, const struct raft_message *m);

@@ -1,11 +1,10 @@
 /* The checkers of what a vote promises and breaks, by what came to the voter and what it said.
  *
  * A round of a leader that a replica answered is a promise: it gives no vote for election_ms from
- * the moment at which the round came (6.4.1), whatever happens to it meanwhile. A
- * HEARTBEAT_PROMISE is one for the time that it names. Judged by the
- * world's time, in which its clock may run as fast as clocks do. A transfer's votes are exempt
- * (3.10). A pulse is such a round, and such an answer, for each replica that is bound under its
- * epoch. */
+ * the moment at which the round came (6.4.1), whatever happens to it meanwhile, not even to itself.
+ * A HEARTBEAT_PROMISE is one for the time that it names. Judged by the world's time, in which its
+ * clock may run as fast as clocks do. A transfer's votes are exempt (3.10). A pulse is such a
+ * round, and such an answer, for each replica that is bound under its epoch. */
 #include "sim/raft/raft_check_private.h"
 #include "sim/world/clock.h"
 #include "wire/frame.h"
@@ -163,6 +162,25 @@ void check_promise_given(struct check_replica *r, const struct raft_message *m)
     }
 }
 
+void check_promises_kept(struct raft_check *c, const struct check_replica *r, uint64_t term,
+                         uint8_t flags, uint64_t at_us)
+{
+    if (flags & VOTE_TRANSFER)
+        return;
+    bool promised = r->promise_us != 0 && r->promise_term < term;
+    if (promised && at_us >= r->promise_us &&
+        at_us + 1 < r->promise_us + promise_lasts_us(c->plan->limits.election_ms))
+        world_fail(c->world, "vote_in_lease",
+                   "group %" PRIu32 " replica %016" PRIx64 " votes in term %" PRIu64 ", %" PRIu64
+                   " us after the round of term %" PRIu64 " that it answered",
+                   r->group, r->id, term, at_us - r->promise_us, r->promise_term);
+    if (r->long_term < term && at_us >= r->long_us && at_us + 1 < r->long_end_us)
+        world_fail(c->world, "vote_in_lease",
+                   "group %" PRIu32 " replica %016" PRIx64 " votes in term %" PRIu64 ", %" PRIu64
+                   " us before its promise of term %" PRIu64 " ends",
+                   r->group, r->id, term, r->long_end_us - at_us, r->long_term);
+}
+
 void check_vote_given(struct raft_check *c, struct check_replica *r, const struct raft_message *m)
 {
     const struct check_asked *asked = asked_find(r, m->term, m->to);
@@ -175,17 +193,5 @@ void check_vote_given(struct raft_check *c, struct check_replica *r, const struc
                    " for a log that ends with %" PRIu64 " of term %" PRIu64,
                    r->group, r->id, asked->own_index, asked->own_term, m->term, asked->last_index,
                    asked->last_term);
-    bool promised = r->promise_us != 0 && r->promise_term < m->term;
-    if (!(m->vote.flags & VOTE_TRANSFER) && promised && asked->at_us >= r->promise_us &&
-        asked->at_us + 1 < r->promise_us + promise_lasts_us(c->plan->limits.election_ms))
-        world_fail(c->world, "vote_in_lease",
-                   "group %" PRIu32 " replica %016" PRIx64 " votes in term %" PRIu64 ", %" PRIu64
-                   " us after the round of term %" PRIu64 " that it answered",
-                   r->group, r->id, m->term, asked->at_us - r->promise_us, r->promise_term);
-    if (!(m->vote.flags & VOTE_TRANSFER) && r->long_term < m->term && asked->at_us >= r->long_us &&
-        asked->at_us + 1 < r->long_end_us)
-        world_fail(c->world, "vote_in_lease",
-                   "group %" PRIu32 " replica %016" PRIx64 " votes in term %" PRIu64 ", %" PRIu64
-                   " us before its promise of term %" PRIu64 " ends",
-                   r->group, r->id, m->term, r->long_end_us - asked->at_us, r->long_term);
+    check_promises_kept(c, r, m->term, m->vote.flags, asked->at_us);
 }

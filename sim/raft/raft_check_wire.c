@@ -99,6 +99,7 @@ static void check_message(struct raft_check *c, const struct raft_message *m,
     switch (m->code) {
     case MESSAGE_VOTE_REQUEST:
         check_vote(c, r, m->from);
+        check_promises_kept(c, r, m->term, m->vote_request.flags, world_now_us(c->world));
         break;
     case MESSAGE_VOTE:
         if (m->vote.granted) {

@@ -140,6 +140,32 @@ static uint64_t lonely_leader(struct raft_drill *d)
     return timeout_us(d, 80, 300);
 }
 
+static void reset_links(struct raft_drill *d, unsigned node)
+{
+    cut(d, node, d->leader);
+    cut(d, d->leader, node);
+    net_reset(d->run->net, node, d->leader);
+    net_reset(d->run->net, d->leader, node);
+}
+
+/* The links of a live leader are reset, while clients still read there. One follower goes first:
+ * it is free to vote and to stand when the lease still rests on the others. */
+static uint64_t reset_in_lease(struct raft_drill *d)
+{
+    switch (d->step) {
+    case 0:
+        reset_links(d, d->other);
+        return timeout_us(d, 20, 150);
+    case 1:
+        for (unsigned node = 1; node < NODES; node++)
+            if (d->rest >> node & 1)
+                reset_links(d, node);
+        return timeout_us(d, 150, 300);
+    default:
+        return 0;
+    }
+}
+
 /* A turn of the leader stands still after it began; then it takes what came meanwhile. */
 static uint64_t stalled_leader(struct raft_drill *d)
 {
@@ -318,6 +344,7 @@ static const struct script scripts[] = {
     {"drill_rival_transfer", 3, rival_transfer},
     {"drill_restart_in_lease", 3, restart_in_lease},
     {"drill_crash_at_vote", 2, crash_at_vote},
+    {"drill_reset_in_lease", 3, reset_in_lease},
     {"drill_raised_at_leader", 3, raised_at_leader},
     {"drill_lowered_in_lease", 3, lowered_in_lease},
     {"drill_restart_in_long_lease", 3, restart_in_long_lease},

@@ -55,17 +55,21 @@ static bool is_able(const struct cluster_peer *peer)
            !peer->draining && !peer->disk_short && !peer->disk_hung;
 }
 
-/* Like cluster_is_well(), but ignores the node's clock. */
+/* Like cluster_is_well(), but ignores the node's clock. A transfer to a dead node holds writes
+ * until it is given up, and gossip needs seconds to notice a death. So the link must be up, and the
+ * replica must have answered in this term: heard_us starts as the time of the election. */
 static bool is_ready(const struct cluster_shard *cs, const struct group *g, uint64_t node,
                      uint64_t replica)
 {
     const struct cluster_peer *peer = cluster_view_peer(cs->shard->view, node);
+    struct env *env = cs->shard->env;
     struct group_status status;
     uint64_t match, heard_us;
     group_status(g, &status);
     return is_able(peer) && peer->reach == CLUSTER_ALIVE &&
            !cluster_heal_said(cs->shard, group_id(g), node) &&
-           raft_progress(group_raft(g), replica, &match, &heard_us) == 0 &&
+           (env->ops->link == NULL || env->ops->link(env, node) != 0) &&
+           raft_progress(group_raft(g), replica, &match, &heard_us) == 0 && match > 0 &&
            match + BEHIND_MAX >= status.raft.last_index && heard_us + HEARD_US > cs->shard->now_us;
 }
 

@@ -10,7 +10,9 @@
  *    when pulses stop or come too late for leases. Binding again costs a few rounds of heartbeats.
  *
  * Messages may be lost, repeated or reordered. A shard whose log is full takes no part, just as it
- * sends and answers no heartbeats. */
+ * sends and answers no heartbeats.
+ *
+ * At the same pace, followers are told if the link to their leader is down (raft/election.c). */
 #include <stdlib.h>
 
 #include "base/planted.h"
@@ -154,6 +156,29 @@ static void pulse_send(struct groups *gs, const struct groups_pair *pair, bool w
     groups_send(gs, pair->node, &m);
 }
 
+static bool any_unlinked(const struct groups *gs)
+{
+    struct env *env = gs->shard->env;
+    uint64_t node;
+    void *peer;
+    for (size_t at = 0; env->ops->link != NULL && map64_next(gs->peers, &at, &node, &peer);)
+        if (env->ops->link(env, node) == 0)
+            return true;
+    return false;
+}
+
+/* A bound follower stays bound: silent() releases it before its election is due. */
+static void tell_unlinked(struct groups *gs)
+{
+    struct env *env = gs->shard->env;
+    for (unsigned i = 0; i < gs->count; i++) {
+        struct group *g = gs->sorted[i];
+        uint64_t node = g->leads ? 0 : group_leader_node(g);
+        if (node != 0 && env->ops->link(env, node) == 0)
+            group_step(g, &(struct raft_event){.type = RAFT_UNLINKED});
+    }
+}
+
 void groups_pulse_turn(struct groups *gs)
 {
     uint64_t now_us = gs->shard->now_us;
@@ -179,11 +204,14 @@ void groups_pulse_turn(struct groups *gs)
             pulse_send(gs, pair, wanted);
     }
     gs->pair_count = kept;
+    if (room && any_unlinked(gs))
+        tell_unlinked(gs);
 }
 
 uint64_t groups_pulse_due_us(const struct groups *gs)
 {
-    return gs->pair_count > 0 ? gs->pulse_us : UINT64_MAX;
+    bool may_follow = gs->count > 0 && map64_count(gs->peers) > 0;
+    return gs->pair_count > 0 || may_follow ? gs->pulse_us : UINT64_MAX;
 }
 
 void groups_pulse_message(struct groups *gs, uint64_t node, const struct raft_message *m)

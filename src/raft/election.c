@@ -13,6 +13,10 @@
  * nothing to protect: it waits election_ms, doubled for each of its campaigns, so that votes also
  * arrive over long round trips. It never votes or stands before its promises end (read.c).
  *
+ * A follower whose link to its leader is down stands as soon as its timeout and its promises end,
+ * in an order of ranks and without the random delay. A reset connection proves no death: the leader
+ * may still read by its lease. So nothing else changes, and retries are random again.
+ *
  * A candidate's requests leave when its own vote is durable, and its own vote counts then. */
 #include <stdlib.h>
 
@@ -28,6 +32,10 @@
 #define VOTE_SYNCS        4
 #define VOTE_TOOK_MS      32
 #define ELECTION_SLOW_MAX 5000 /* ms, however slow the disk is */
+
+/* Fractions of the timeout: 10 and 50 ms by default. */
+#define UNLINKED_MARGIN_PARTS 30 /* the other voters may have heard the leader a little later */
+#define UNLINKED_RANK_PARTS   6  /* one rank's time to win, before the next one stands */
 
 static uint64_t patience_ms(const struct raft *r)
 {
@@ -51,15 +59,47 @@ void raft_election_reset(struct raft *r)
     raft_election_reset_at(r, r->now_us);
 }
 
+/* Standing is a vote for itself, so it also waits for the replica's promises. */
+static uint64_t earliest_us(const struct raft *r, uint64_t since_us)
+{
+    uint64_t from_us = since_us + raft_ms(timeout_ms(r));
+    return from_us > r->voting_from_us ? from_us : r->voting_from_us;
+}
+
 void raft_election_reset_at(struct raft *r, uint64_t since_us)
 {
     struct prng p = prng_make(r->random);
     r->random = prng_u64(&p);
-    uint64_t timeout = raft_ms(timeout_ms(r));
-    uint64_t from_us = since_us + timeout;
-    if (from_us < r->voting_from_us)
-        from_us = r->voting_from_us;                        /* standing is a vote for itself */
-    r->election_us = from_us + prng_below(&p, timeout + 1); /* randomized (3.4) */
+    uint64_t delay_us = prng_below(&p, raft_ms(timeout_ms(r)) + 1); /* randomized (3.4) */
+    r->election_us = earliest_us(r, since_us) + delay_us;
+}
+
+/* This voter's place among the leader's successors, from 0. The order rotates by group, so that the
+ * survivors share a dead node's groups. */
+static unsigned rank(const struct raft *r)
+{
+    unsigned before = 0, count = 1;
+    for (unsigned i = 0; i < r->config->count; i++) {
+        uint64_t id = r->config->members[i].id;
+        bool rival = id != r->id && id != r->leader && raft_config_votes(r->config, id);
+        count += rival;
+        before += rival && id < r->id;
+    }
+    return (before + r->group) % count;
+}
+
+void raft_on_unlinked(struct raft *r)
+{
+    if (r->role != RAFT_FOLLOWER || r->leader == 0 || !raft_config_votes(r->config, r->id))
+        return;
+    uint64_t timeout_us = raft_ms(timeout_ms(r));
+    uint64_t from_us = earliest_us(r, raft_excused_us(r, r->leader, r->heard_us));
+    if (PLANTED(unlinked_stands_early))
+        from_us = r->now_us;
+    if (PLANTED(unlinked_votes_early))
+        r->heard_us = r->voting_from_us = 0;
+    r->election_us =
+        from_us + timeout_us / UNLINKED_MARGIN_PARTS + rank(r) * (timeout_us / UNLINKED_RANK_PARTS);
 }
 
 bool raft_in_touch(const struct raft *r)

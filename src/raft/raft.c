@@ -210,6 +210,9 @@ static int dispatch(struct raft *r, const struct raft_event *event)
         if (r->role != RAFT_LEADER)
             raft_election_reset(r);
         return ST_OK;
+    case RAFT_UNLINKED:
+        raft_on_unlinked(r);
+        return ST_OK;
     }
     CHECK(!"an event");
     return ST_INVALID;

@@ -129,6 +129,7 @@ enum raft_event_type {
     RAFT_SNAPSHOT_CHUNK,  /* answers RAFT_ACTION_SNAPSHOT_READ */
     RAFT_SNAPSHOT_STORED, /* answers RAFT_ACTION_SNAPSHOT_STORE */
     RAFT_LIMITS,          /* the caller changed the times in struct raft_limits */
+    RAFT_UNLINKED,        /* the link to the leader's node is down; a hint, which may be repeated */
     /* For a replica that can't apply for a while (group/group_repair.h). */
     RAFT_SPILL,   /* entries up to index leave memory, as far as they are committed and durable */
     RAFT_ABSTAIN, /* whether it may not stand for election. ST_AGAIN: it is no follower */

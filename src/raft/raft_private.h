@@ -266,6 +266,7 @@ void raft_config_push(struct raft *r, uint64_t index, const struct raft_config *
 void raft_follow(struct raft *r, uint64_t term, uint64_t leader); /* steps down, if it must */
 void raft_election_reset(struct raft *r);
 void raft_election_reset_at(struct raft *r, uint64_t since_us);
+void raft_on_unlinked(struct raft *r);
 bool raft_in_touch(const struct raft *r); /* a leader was heard within its timeout */
 bool raft_stands(const struct raft *r);   /* may become leader */
 /* From when the silence of replica `id` counts: heard_us, or later if it was busy since. */

@@ -1,5 +1,5 @@
 /* Replicas whose leader timeouts differ and change: the promises that leases rest on (raft/read.c),
- * and what a long timeout may delay (raft/election.c). */
+ * what a long timeout may delay, and what a link that is down may hasten (raft/election.c). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -203,6 +203,143 @@ static void test_excused_leader_confirms_no_freshness(void **state)
     cluster_free(c);
 }
 
+/* --- the link to the leader is down --- */
+
+static void unlink_leader(struct cluster *c, uint64_t id)
+{
+    step(c, id, (struct raft_event){.type = RAFT_UNLINKED});
+}
+
+/* Milliseconds until the replica stands, rounded down. */
+static uint64_t stands_in_ms(const struct cluster *c, uint64_t id)
+{
+    return (raft_due_us(c->nodes[id].r) - node_now(&c->nodes[id])) / 1000;
+}
+
+/* In group 1 the second of the four successors is first, and the first is last. */
+static void test_unlinked_stand_by_rank(void **state)
+{
+    static const unsigned expected_ms[] = {[3] = 136, [4] = 153, [5] = 103, [2] = 119};
+    struct cluster *c = cluster_new(5);
+    c->quiet = true;
+    elect(c, 1);
+    run_ms(c, ELECTION);
+    uint64_t term = status(c, 1).term;
+    stop(c, 1);
+    for (uint64_t id = 2; id <= 5; id++) {
+        unlink_leader(c, id);
+        assert_int_equal(stands_in_ms(c, id), expected_ms[id]);
+    }
+    run_ms(c, ELECTION / 2);
+    unlink_leader(c, 5); /* a repeated hint changes nothing */
+    assert_int_equal(stands_in_ms(c, 5), expected_ms[5] - ELECTION / 2);
+    run_ms(c, ELECTION / 2 + HEARTBEAT);
+    assert_int_equal(status(c, 5).role, RAFT_LEADER);
+    assert_int_equal(status(c, 5).term, term + 1);
+    cluster_free(c);
+}
+
+/* One follower has long been cut off, so the lease rests on the other one alone. */
+static void test_unlinked_keeps_the_lease(void **state)
+{
+    for (uint64_t last = 2; last <= VOTERS; last++) {
+        struct cluster *c = make_led(false);
+        uint64_t first = 5 - last;
+        c->nodes[first].cut = true;
+        run_ms(c, ROUND);
+        c->nodes[first].cut = false;
+        c->nodes[1].cut = true;
+        unlink_leader(c, last);
+        assert_true(leased(c));
+        sleep_ms(c, HEARTBEAT);
+        struct raft_status was = status(c, first);
+        struct raft_message m = {.code = MESSAGE_VOTE_REQUEST,
+                                 .group = 1,
+                                 .to = last,
+                                 .from = first,
+                                 .term = was.term + 1};
+        m.vote_request.last_index = was.last_index;
+        m.vote_request.last_term = was.last_term;
+        step(c, last, (struct raft_event){.type = RAFT_MESSAGE, .message = &m});
+        assert_int_equal(status(c, last).term, was.term);
+        assert_in_range(HEARTBEAT + replaced_ms(c), ELECTION, ELECTION + 3 * HEARTBEAT);
+        cluster_free(c);
+    }
+}
+
+static void test_unlinked_waits_for_long_timeouts_and_promises(void **state)
+{
+    struct cluster *c = make_led(true);
+    unlink_leader(c, 3);
+    assert_int_equal(stands_in_ms(c, 3), TIMEOUT + TIMEOUT / 30);
+    set_long(c, 3, false);
+    unlink_leader(c, 3);
+    assert_int_equal(stands_in_ms(c, 3), PROMISE + ELECTION / 30);
+    cluster_free(c);
+}
+
+static void test_unlinked_counts_from_the_last_pulse(void **state)
+{
+    struct cluster *c = make_led(false);
+    struct node *n = &c->nodes[3];
+    struct raft_bond bond = {0};
+    apply(c, 3);
+    run_ms(c, ROUND);
+    struct raft_status was = status(c, 3);
+    struct raft_message m = {
+        .code = MESSAGE_BIND, .group = 1, .to = 3, .from = 1, .term = was.term};
+    m.bind.commit = was.commit;
+    assert_true(raft_bond_accept(n->r, &m, &bond, node_now(n)));
+    sleep_ms(c, ROUND);
+    bond.heard_us = node_now(n);
+    unlink_leader(c, 3);
+    assert_false(bond.broken);
+    assert_true(raft_bond_release(n->r, &bond));
+    assert_int_equal(stands_in_ms(c, 3), ELECTION + ELECTION / 30);
+    cluster_free(c);
+}
+
+static uint64_t signalled_us;
+
+static uint64_t last_signal_us(const struct raft_excuses *excuses, uint64_t node, uint32_t group,
+                               uint64_t heard_us)
+{
+    return signalled_us;
+}
+
+static void test_unlinked_excuses_a_busy_leader(void **state)
+{
+    static const struct raft_excuses excuses = {last_signal_us};
+    struct cluster *c = make_led(false);
+    limits[3].excuses = &excuses;
+    sleep_ms(c, ELECTION / 2);
+    signalled_us = node_now(&c->nodes[3]);
+    unlink_leader(c, 3);
+    assert_int_equal(stands_in_ms(c, 3), ELECTION + ELECTION / 30);
+    cluster_free(c);
+}
+
+/* The hint is ignored by a leader, by a candidate, and while heartbeats still arrive. */
+static void test_unlinked_is_only_a_hint(void **state)
+{
+    struct cluster *c = make_led(false);
+    uint64_t term = status(c, 1).term;
+    for (unsigned ms = 0; ms < 2 * ROUND; ms += HEARTBEAT) {
+        for (uint64_t id = 1; id <= VOTERS; id++)
+            unlink_leader(c, id);
+        run_ms(c, HEARTBEAT);
+        assert_true(leased(c));
+    }
+    assert_int_equal(status(c, 3).term, term);
+    c->nodes[3].cut = true;
+    run_ms(c, ROUND);
+    assert_int_equal(status(c, 3).role, RAFT_PRECANDIDATE);
+    uint64_t due_us = raft_due_us(c->nodes[3].r);
+    unlink_leader(c, 3);
+    assert_int_equal(raft_due_us(c->nodes[3].r), due_us);
+    cluster_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -214,6 +351,12 @@ int main(void)
         cmocka_unit_test(test_promise_waits_for_the_disk),
         cmocka_unit_test(test_restarted_leader_is_not_waited_for),
         cmocka_unit_test(test_excused_leader_confirms_no_freshness),
+        cmocka_unit_test(test_unlinked_stand_by_rank),
+        cmocka_unit_test(test_unlinked_keeps_the_lease),
+        cmocka_unit_test(test_unlinked_waits_for_long_timeouts_and_promises),
+        cmocka_unit_test(test_unlinked_counts_from_the_last_pulse),
+        cmocka_unit_test(test_unlinked_excuses_a_busy_leader),
+        cmocka_unit_test(test_unlinked_is_only_a_hint),
     };
     plant();
     return cmocka_run_group_tests(tests, NULL, NULL);
