@@ -276,12 +276,14 @@ void group_time_moved(struct group *g, uint64_t stamp)
 /* --- who leads --- */
 
 /* It answers in this group: a node may be well and its replica lost, and a transfer to that one
- * would be tried for ever, with no change of members meanwhile. */
+ * would be tried for ever, with no change of members meanwhile. heard_us alone does not show
+ * that, as it starts as the time of the election. */
 static bool answers(const struct group *g, uint64_t replica)
 {
     uint64_t match, heard_us, now_us = g->shard->now_us;
     uint64_t most_us = g->of->options.limits.election_ms * UINT64_C(1000);
-    return raft_progress(g->raft, replica, &match, &heard_us) == 0 && now_us < heard_us + most_us;
+    return raft_progress(g->raft, replica, &match, &heard_us) == 0 && match > 0 &&
+           now_us < heard_us + most_us;
 }
 
 /* It gives its leaderships away, and would give this one back: the last choice. */
