@@ -297,12 +297,16 @@ static void command_done(struct cluster_proposal *p, int st, const struct cluste
     p->id = 0;
 }
 
-/* A command given at a node, until it is answered. */
+/* A command given at a node, until it is answered. No frame is lost meanwhile: a command is never
+ * sent again, so it would end as uncertain. */
 static inline struct cluster_result command(struct rig *r, unsigned node,
                                             const struct cluster_command *c)
 {
     static struct cluster_proposal p;
     BUFFER_AUTO struct buffer bytes = {0};
+    struct net_rates rates = *net_rates(r->net), lossless = rates;
+    lossless.loss_permille = 0;
+    net_set_rates(r->net, &lossless);
     memset(&p, 0, sizeof(p));
     p.done = command_done;
     p.id = 1; /* it gets another one, which tells it from those before */
@@ -311,6 +315,7 @@ static inline struct cluster_result command(struct rig *r, unsigned node,
     process_ready(r->sim.p[node]);
     for (unsigned i = 0; i < 100 && p.id != 0; i++)
         rig_run(r, 100);
+    net_set_rates(r->net, &rates);
     assert_int_equal(p.id, 0);
     assert_int_equal(p.st, 0);
     return p.result;

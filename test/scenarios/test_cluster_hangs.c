@@ -1,10 +1,10 @@
 /* Leadership and status reports while disks hang, clocks are wrong and links are cut. */
 #include "cluster_rig.h"
 
-/* Returns whether the node's disk hangs in node 3's view. */
-static bool says_hung(unsigned node)
+/* Returns whether the node's disk hangs in the view of node `at`. */
+static bool says_hung(unsigned at, unsigned node)
 {
-    return cluster_view_peer(cluster_sim_host(&rig.sim, 3)->shard->view, node)->disk_hung;
+    return cluster_view_peer(cluster_sim_host(&rig.sim, at)->shard->view, node)->disk_hung;
 }
 
 /* A member reports a hung disk within seconds. It hands over its leaderships, or loses them if its
@@ -20,17 +20,17 @@ static void disk_hangs(bool writes)
         rig_run(&rig, 100);
     }
     process_disk_hangs(rig.sim.p[2], 60000000, writes);
-    for (unsigned ms = 0; !says_hung(2) || leads(2) > 0; ms += 100) {
+    for (unsigned ms = 0; !says_hung(3, 2) || leads(2) > 0; ms += 100) {
         assert_true(ms < 20000);
         rig_run(&rig, 100);
     }
     for (unsigned ms = 0; ms < 5000; ms += 100) {
         rig_run(&rig, 100);
         assert_int_equal(leads(2), 0);
-        assert_true(says_hung(2));
+        assert_true(says_hung(3, 2));
     }
     process_disk_hangs(rig.sim.p[2], 0, false);
-    for (unsigned ms = 0; says_hung(2) || leads(2) == 0; ms += 100) {
+    for (unsigned ms = 0; says_hung(3, 2) || leads(2) == 0; ms += 100) {
         assert_true(ms < 20000);
         rig_run(&rig, 100);
     }
@@ -117,7 +117,7 @@ static void test_clock_is_off_while_a_disk_hangs(void **state)
         node_start(&rig, i, 3, true);
     settle(&rig, 3, 20000);
     process_disk_hangs(rig.sim.p[2], 60000000, false);
-    for (unsigned ms = 0; !says_hung(2) || leads(1) == 0; ms += 100) {
+    for (unsigned ms = 0; !says_hung(1, 2) || leads(1) == 0 || leads(2) > 0; ms += 100) {
         assert_true(ms < 20000);
         rig_run(&rig, 100);
     }

@@ -19,20 +19,26 @@ static struct raft_status leader_status(unsigned partition)
     return status.raft;
 }
 
+enum load { IDLE, WRITES, WRITES_WITHOUT_PULSES };
+
 /* Three nodes that lead their shares, on a network that loses nothing. */
-static void found(uint64_t seed, bool loading)
+static void found(uint64_t seed, enum load load)
 {
     partitions = PARTITIONS;
     rig_start(&rig, seed);
     net_set_rates(rig.net, &(struct net_rates){.delay_min_us = 200, .delay_mean_us = 500});
-    for (unsigned i = 1; i <= 3; i++)
+    for (unsigned i = 1; i <= 3; i++) {
         node_start(&rig, i, 3, true);
+        if (load == WRITES_WITHOUT_PULSES) /* as on a shard whose groups are all busy */
+            cluster_sim_host(&rig.sim, i)->cluster->options.features &=
+                ~(UINT64_C(1) << WIRE_FEATURE_PULSE);
+    }
     settle(&rig, 3, 20000);
     rig_run(&rig, 15000 + prng_below(&rig.prng, PULSE_MS));
-    rig.loading = loading;
+    rig.loading = load != IDLE;
     rig_run(&rig, 1000);
     assert_in_range(leads(3), PARTITIONS / 3, PARTITIONS / 3 + 1);
-    assert_true(loading || groups_idle(cluster_sim_host(&rig.sim, 1)->groups));
+    assert_true(load != IDLE || groups_idle(cluster_sim_host(&rig.sim, 1)->groups));
 }
 
 /* Milliseconds until nodes 1 and 2 lead that many partitions. */
@@ -61,10 +67,10 @@ static void assert_no_transfer_begins(void)
     }
 }
 
-static void kill_one(bool loading)
+static void kill_one(enum load load)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        found(seed, loading);
+        found(seed, load);
         unsigned first = leads(1), second = leads(2);
         process_die(rig.sim.p[3], PROCESS_KILL);
         assert_in_range(until_led_ms(PARTITIONS), LEASE_MS - PULSE_MS, FAILOVER_MS);
@@ -76,18 +82,19 @@ static void kill_one(bool loading)
 
 static void test_killed_while_idle(void **state)
 {
-    kill_one(false);
+    kill_one(IDLE);
 }
 
 static void test_killed_under_writes(void **state)
 {
-    kill_one(true);
+    kill_one(WRITES);
+    kill_one(WRITES_WITHOUT_PULSES);
 }
 
 /* After a power cut the links seem to be up, and a short log makes any replica seem caught up. */
 static void test_nothing_goes_to_a_node_that_never_answered(void **state)
 {
-    found(1, false);
+    found(1, IDLE);
     process_die(rig.sim.p[3], PROCESS_POWERCUT);
     assert_no_transfer_begins();
     assert_int_equal(leads(1) + leads(2), PARTITIONS);
@@ -99,7 +106,7 @@ static void test_nothing_goes_to_a_node_that_never_answered(void **state)
 /* The node has answered all leaders, and is killed again while it gets its partitions back. */
 static void test_nothing_goes_to_a_node_without_a_link(void **state)
 {
-    found(1, false);
+    found(1, IDLE);
     process_die(rig.sim.p[3], PROCESS_KILL);
     until_led_ms(PARTITIONS);
     node_start(&rig, 3, 3, true);

@@ -239,6 +239,7 @@ static void test_unflushable(void **state)
     write_all(0, "value");
     scrub();
     write_all(0, "later");
+    rig_run(&rig, 1000000); /* a write is answered before its third owner has it */
     tier_model_fail((struct tier_model *)process_tier(rig.p[2]), TIER_MODEL_BULK, ST_CORRUPT,
                     UINT32_MAX);
     struct found found = scrub();

@@ -45,7 +45,7 @@ static void test_scans(void **state)
     }
 }
 
-/* One owner of each partition is enough. */
+/* At level ONE, one owner of each partition is enough. */
 static void test_scans_with_one(void **state)
 {
     rig_start_quorum(&rig, 33, 3);
@@ -54,7 +54,8 @@ static void test_scans_with_one(void **state)
     rig_run(&rig, 1000000);
     process_die(rig.p[2], PROCESS_KILL);
     process_die(rig.p[3], PROCESS_KILL);
-    client_expect(c, "DBSIZE\r\nKEYS c", ":6\r\n*1\r\n$1\r\nc\r\n");
+    client_expect(c, "AT one DBSIZE\r\nAT one KEYS c", ":6\r\n*1\r\n$1\r\nc\r\n");
+    assert_memory_equal(client_ask(c, "DBSIZE", 19).data, "-CLUSTERDOWN 1 of 3", 19);
     client_free(c);
     rig_end(&rig);
 }

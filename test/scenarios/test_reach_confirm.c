@@ -45,8 +45,8 @@ static void test_a_majority_is_enough(void **state)
 static void test_alone_it_waits_once(void **state)
 {
     struct client *c = client_at_one(&rig, 1);
-    process_die(rig.p[2], PROCESS_KILL);
-    process_die(rig.p[3], PROCESS_KILL);
+    process_die(rig.p[2], PROCESS_POWERCUT); /* their links seem to stay up */
+    process_die(rig.p[3], PROCESS_POWERCUT);
     assert_in_range(write_us(c), 0, QUICK_US);
     pause_first(400000);
     assert_in_range(write_us(c), 0, QUICK_US);

@@ -331,7 +331,7 @@ static void test_slow_syncs(void **state)
     static const char done[] = "+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*4\r\n";
     uint64_t longest_us = 0, all_us = 0;
     rig.sync_mean_us = 1000000;
-    rig_start(&rig, 7, 4, 3);
+    rig_start(&rig, 1007, 4, 3);
     rig_leaders(&rig);
     rig_run(&rig, 20000000);
     for (unsigned i = 0; i < 8; i++) {
