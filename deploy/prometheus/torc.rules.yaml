@@ -52,6 +52,22 @@ groups:
           summary: "partitions that are not served, or not by every node: {{ $value }}"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
+      - alert: TorcWritesStalled
+        expr: max by (job) (torc_partitions_stalled) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "partitions whose writes fail although they have a leader: {{ $value }}"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
+      # A copy is not reported between two attempts, or while its node restarts.
+      - alert: TorcCopyRestarts
+        expr: max by (job) (max_over_time(torc_copy_attempt[5m])) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: "the copy of a partition is at attempt {{ $value }}: `torc status` names the node"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
       - alert: TorcNoMajorityMargin
         expr: torc_members_may_fail == 0 and on (job, instance) sum by (job, instance) (torc_members) > 2
         for: 5m

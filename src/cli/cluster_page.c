@@ -11,6 +11,8 @@
 #include "client/fields.h"
 #include "client/layout.h"
 
+#define RECOVERY_LINES_MAX 6
+
 /* --- members --- */
 
 /* Numbers in names by their value: n2 before n10. */
@@ -274,6 +276,16 @@ static void append_says(const struct resp_reply *of, const char *head, const cha
     buffer_append_str(out, "\n");
 }
 
+static void append_recovery(const struct resp_reply *status, struct buffer *out)
+{
+    size_t count = fields_count(status, "recovery");
+    for (size_t i = 0; i < count && i < RECOVERY_LINES_MAX; i++)
+        append_says(fields_item(status, "recovery", i), i == 0 ? "recovery    " : "            ",
+                    "text", out);
+    if (count > RECOVERY_LINES_MAX)
+        buffer_printf(out, "            and %zu more: see --json\n", count - RECOVERY_LINES_MAX);
+}
+
 static void append_history(const struct cluster_figures *figures, size_t count, struct buffer *out)
 {
     uint64_t most = 0;
@@ -308,6 +320,7 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     append_may_fail(status, out);
     append_log(status, out);
     append_partitions(status, out);
+    append_recovery(status, out);
     append_history(figures, fields_count(status, "members"), out);
     append_says(status, "redis-mode  ", "redis_mode_says", out);
     append_says(status, "homes       ", "homes_say", out);

@@ -42,7 +42,16 @@ static void set_command(struct cluster_advice *step, const char *command, const 
                  name[0] != '\0' ? " " : "", name);
 }
 
-/* Advice for an unreachable member. Suggests its removal only if no majority depends on it. */
+static bool has_last_copy(const struct cluster_health *h, uint64_t node)
+{
+    for (unsigned i = 0; i < h->recovery.count; i++)
+        if (h->recovery.notes[i].kind == RECOVERY_LAST_COPY && h->recovery.notes[i].other == node)
+            return true;
+    return false;
+}
+
+/* Advice for an unreachable member. Suggests its removal only if no majority depends on it, and
+ * no damaged replica. */
 static void step_away(struct cluster_health *h, uint64_t node, const char *name,
                       const struct cluster_risk *risk)
 {
@@ -51,6 +60,8 @@ static void step_away(struct cluster_health *h, uint64_t node, const char *name,
                  COUNTED(risk->partitions, "partition has", "partitions have"));
     else if (risk->log)
         add_step(h, node, "start node %s again: without it the cluster log has no majority", name);
+    else if (has_last_copy(h, node))
+        add_step(h, node, "start node %s again: it has the only whole copy of damaged rows", name);
     else
         set_command(
             add_step(h, node, "start node %s again, or remove it if it is gone for good", name),
@@ -65,6 +76,11 @@ static void step_unwritable(struct cluster_health *h, uint64_t node, const char 
         add_step(h, node,
                  "keep the data directory of node %s, as the others have no majority without it: "
                  "start the nodes that are not alive, or see \"Damaged files\" in the manual",
+                 name);
+    else if (has_last_copy(h, node))
+        add_step(h, node,
+                 "keep the data directory of node %s, which may have the only copy of rows that "
+                 "are damaged elsewhere: see \"Damaged files\" in the manual",
                  name);
     else
         set_command(add_step(h, node,
@@ -227,13 +243,67 @@ static void steps_restore(const struct cluster_facts *f, struct cluster_health *
                 "BACKUP REPORT DISMISSED", "");
 }
 
+/* Whether a majority depends on the member. */
+static bool is_needed(const struct cluster_facts *f, const struct cluster_health *h, uint64_t node)
+{
+    unsigned count = 0;
+    const struct ring_member *members =
+        h->risks != NULL ? ring_map_members(cluster_state_map(f->view->state), &count) : NULL;
+    for (unsigned i = 0; i < count; i++)
+        if (members[i].id == node)
+            return h->risks[i].partitions > 0 || h->risks[i].log;
+    return false;
+}
+
+/* One step for each kind of note. step_member() has those for nodes that are down. */
+static void steps_recovery(const struct cluster_facts *f, struct cluster_health *h)
+{
+    for (unsigned i = 0; i < h->recovery.count; i++) {
+        const struct recovery_note *n = &h->recovery.notes[i];
+        const char *name = cluster_look_name(f->view, n->node);
+        if (i > 0 && n[-1].kind == n->kind)
+            continue;
+        if (n->kind == RECOVERY_NO_COPY)
+            add_step(h, n->node,
+                     "restore a backup, and keep the data directories until then: no node has a "
+                     "whole copy of rows that are damaged on node %s",
+                     name);
+        else if (n->kind == RECOVERY_OLD_BUILD)
+            add_step(h, n->other,
+                     "upgrade node %s: its release can't send the rows that heal node %s",
+                     cluster_look_name(f->view, n->other), name);
+        else if (n->kind == RECOVERY_NO_ROOM)
+            add_step(h, n->node,
+                     "free disk space on node %s for a second copy of a partition%s: "
+                     "repair_failed in its log has the error",
+                     name, is_needed(f, h, n->node) ? "" : ", or replace the node");
+    }
+    if (h->tally.stalled > 0 && h->step_count == 0)
+        add_step(h, 0, "wait if replicas are healing; else ask each node for its own status");
+}
+
+/* Whether this node has damaged rows that the notes account for, or has just had some. */
+static bool heals_here(const struct cluster_facts *f, const struct cluster_health *h)
+{
+    for (unsigned i = 0; i < h->recovery.count; i++) {
+        const struct recovery_note *n = &h->recovery.notes[i];
+        if (n->node == f->view->self && (recovery_is_damage(n) || n->kind == RECOVERY_HEALED))
+            return true;
+    }
+    return false;
+}
+
 static void step_damage(const struct cluster_facts *f, struct cluster_health *h)
 {
     if (f->node->damage != NULL && DAMAGE_GET(f->node->damage->failing))
         add_step(h, f->view->self, "replace this node's disk: see \"Damaged files\" in the manual");
     if (__atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED) == 0)
         return;
-    if (cluster_view_clustered(f->view))
+    if (heals_here(f, h) || (h->risks != NULL && is_needed(f, h, f->view->self)))
+        add_step(h, f->view->self,
+                 "check this node's disk, and keep its data directory: see \"Damaged files\" in "
+                 "the manual");
+    else if (cluster_view_clustered(f->view))
         add_step(h, f->view->self,
                  "check this node's disk. If the damage stays and other nodes have replicas of its "
                  "data, remove it from the cluster, and let it join again with an empty data "
@@ -290,6 +360,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
                  "see whether the disk of this node's audit-log-file is full, or hangs");
     if (h->risks != NULL) /* NULL: this node is not a member, and knows nothing of the others */
         steps_cluster(f, links, h);
+    steps_recovery(f, h);
     step_damage(f, h);
     steps_restore(f, h);
     uint64_t older = h->risks != NULL ? cluster_builds_step(f, build) : 0;

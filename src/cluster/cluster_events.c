@@ -33,6 +33,8 @@ struct seen {
     uint64_t boot;      /* 0: not known */
     bool down;          /* an event has reported the member as down */
     bool faults[ARRAY_SIZE(faults)];
+    bool damaged;       /* an event has reported damaged rows, and none their end */
+    uint64_t healed_ms; /* of the last healing that an event has reported */
 };
 
 struct cluster_events {
@@ -139,10 +141,33 @@ static void look_at_alive(struct cluster_events *e, const struct cluster_facts *
     }
 }
 
+/* A node that restarts forgets its damage, so only a note of healing ends it. */
+static void look_at_damage(struct cluster_events *e, const struct cluster_view *view,
+                           const struct recovery_list *list, uint64_t node, struct seen *seen)
+{
+    bool damaged = false;
+    uint64_t healed_ms = 0;
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct recovery_note *n = &list->notes[i];
+        damaged |= n->node == node && recovery_is_damage(n);
+        healed_ms = n->node == node && n->kind == RECOVERY_HEALED ? n->healed_ms : healed_ms;
+    }
+    if (damaged && !seen->damaged)
+        add_of_node(e, "failure", view, node, "has found damaged rows");
+    seen->damaged |= damaged;
+    if (damaged || healed_ms <= seen->healed_ms)
+        return;
+    add_of_node(e, "recovery", view, node, "has healed its damaged rows");
+    seen->damaged = false;
+    seen->healed_ms = healed_ms;
+}
+
 static void look_at_members(struct cluster_events *e, const struct cluster_facts *f)
 {
     unsigned count;
     MEM_AUTO const struct ring_member **members = cluster_look_sorted(f->view->state, &count);
+    RECOVERY_LIST_AUTO struct recovery_list recovery =
+        recovery_notes_list(f->node->recovery_notes, f->now_us);
     if (!e->member)
         add(e, e->wall_ms, "member", "This node entered a cluster of %u %s",
             COUNTED(count, "member", "members"));
@@ -160,6 +185,7 @@ static void look_at_members(struct cluster_events *e, const struct cluster_facts
             look_at_alive(e, f, node, seen);
         else
             look_at_absent(e, f->view, node, seen);
+        look_at_damage(e, f->view, &recovery, node, seen);
     }
 }
 

@@ -243,6 +243,8 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     if (damaged != heal->damaged)
         log_event(LOG_NOTICE, damaged ? "damaged_rows_found" : "damaged_rows_dropped",
                   "partition=%u", place);
+    if (heal->damaged && !damaged)
+        s->node->parts[place].recovery.healed_ms = s->now_ms;
     heal->damaged = damaged;
     uint32_t check =
         asked && !damaged ? engine_partition(s->engine, (uint16_t)place)->generation + 1 : 0;

@@ -522,6 +522,7 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
     ring_map_members(cluster_state_map(view->state), &count);
     h->risks = mem_alloc((count + 1) * sizeof(*h->risks));
     cluster_risks(&risky, h->risks);
+    h->recovery = recovery_notes_list(f->node->recovery_notes, f->now_us);
     if (view->trouble != NULL)
         add_reason(h, "degraded", "%s", view->trouble);
     bool hit = t->isolated && cluster_unserved(t) > 0;
@@ -609,6 +610,28 @@ static void judge_damage(const struct cluster_facts *f, struct cluster_health *h
     add_reason(h, "degraded", "this node has a damaged file %s%s: reads of it fail", name, others);
 }
 
+/* A damaged file alone degrades only its own node. Writes that fail degrade all nodes. */
+static void judge_stalls(struct cluster_health *h)
+{
+    bool log = false;
+    uint64_t first = UINT64_MAX;
+    for (unsigned i = 0; i < h->recovery.count; i++) {
+        const struct recovery_note *n = &h->recovery.notes[i];
+        log |= n->kind == RECOVERY_LOG_STALLED;
+        if (n->kind != RECOVERY_BLOCKED && n->kind != RECOVERY_STALLED)
+            continue;
+        h->tally.stalled += (unsigned)n->partitions;
+        first = n->first < first ? n->first : first;
+    }
+    if (h->tally.stalled > 0) {
+        h->stands |= h->reason_count == 0;
+        add_reason(h, "degraded", "writes fail in %u %s (first: partition %llu)",
+                   COUNTED(h->tally.stalled, "partition", "partitions"), (unsigned long long)first);
+    }
+    if (log)
+        add_reason(h, "degraded", "the cluster log is stalled: changes of the cluster fail");
+}
+
 static void judge_restore(const struct cluster_facts *f, struct cluster_health *h)
 {
     char moment[UTC_BYTES];
@@ -668,6 +691,7 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     judge_damage(f, ret_health);
     judge_restore(f, ret_health);
     judge_etcd(f, ret_health);
+    judge_stalls(ret_health);
     cluster_advise(f, links, ret_health);
 }
 
@@ -675,6 +699,7 @@ void cluster_health_done(struct cluster_health *h)
 {
     free(h->risks);
     h->risks = NULL;
+    recovery_list_free(&h->recovery);
 }
 
 static void say_what_may_fail(const struct cluster_facts *f, const struct cluster_health *h,

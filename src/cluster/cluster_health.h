@@ -11,7 +11,7 @@
  * change it.
  *
  *   ok        everything is served, and there is no fault
- *   degraded  everything is served, but there is a fault
+ *   degraded  there is a fault; everything is served, unless the reason says otherwise
  *   down      something is not served, or not to clients of this node
  *
  * All functions except cluster_health() need a view that has the cluster's members. */
@@ -21,6 +21,7 @@
 #include "cluster/cluster_view.h"
 #include "node/env.h"
 #include "node/node.h"
+#include "node/recovery_notes.h"
 
 #define CLUSTER_REASONS_MAX   8
 #define CLUSTER_STEPS_MAX     8
@@ -146,6 +147,7 @@ struct cluster_tally {
     bool isolated;      /* this node has no link to any other (cluster_isolated()) */
     unsigned unreached; /* served by other nodes, but not through this isolated one */
     unsigned differing; /* the last scrub found replicas that differ */
+    unsigned stalled;   /* led and with a majority, but writes have failed for seconds */
 };
 
 /* Partitions that clients of this node can't use. */
@@ -167,14 +169,15 @@ struct cluster_health {
     char reasons[CLUSTER_REASONS_MAX][CLUSTER_REASON_BYTES];
     struct cluster_advice steps[CLUSTER_STEPS_MAX]; /* what to do, the most urgent first */
     struct cluster_tally tally;
-    struct cluster_risk *risks; /* owned; one per member, in map order; NULL: not assessed */
+    struct cluster_risk *risks;    /* owned; one per member, in map order; NULL: not assessed */
+    struct recovery_list recovery; /* owned; empty if the risks are not assessed */
 };
 
 /* On a standalone node, checks only local state such as the disk and loading. `links` is used for
  * the risks, and to detect isolation and TLS failures. */
 void cluster_health(const struct cluster_facts *f, struct env *links,
                     struct cluster_health *ret_health);
-void cluster_health_done(struct cluster_health *h); /* frees h->risks */
+void cluster_health_done(struct cluster_health *h); /* frees what it owns */
 /* Whether the member at this index of the map is up, and everything would be served without it. `f`
  * comes from cluster_look_risky(). */
 bool cluster_may_fail(const struct cluster_facts *f, const struct cluster_health *h,

@@ -13,11 +13,12 @@
  *   cluster_drive.c    what the log's leader proposes; the log's own replicas
  *   cluster_sizes.c    how large partitions are, and how far moves
  *   cluster_lags.c     what replicas of quorum keyspaces lack
- *   cluster_shard.c    replicas of data, moves (struct cluster_shard)
+ *   cluster_recovery.c reports of copies, healing and stalled writes (struct cluster_shard)
+ *   cluster_shard.c    replicas of data, moves (likewise)
  *   cluster_lead.c     who leads which partition (likewise)
  *   cluster_quorum.c   replicas of quorum keyspaces (likewise)
  *
- * All of it but the last three runs on one shard's thread. */
+ * All of it but the last four runs on one shard's thread. */
 #pragma once
 
 #include "base/map.h"
@@ -223,9 +224,11 @@ struct cluster_shard {
     struct cluster_slot *slots;  /* proposals under way */
     struct engine_size size;
     bool sizing;
-    uint64_t size_us;  /* measured again then */
-    uint64_t size_hot; /* in memory alone when the measuring began */
-    uint64_t lags_us;  /* what replicas lack is counted again then */
+    uint64_t size_us;     /* measured again then */
+    uint64_t size_hot;    /* in memory alone when the measuring began */
+    uint64_t lags_us;     /* what replicas lack is counted again then */
+    uint64_t recovery_us; /* the next report of recoveries is due then */
+    bool recovery_told;   /* the last one had notes */
 };
 
 /* --- cluster.c --- */
@@ -343,6 +346,10 @@ void cluster_lags_look(struct cluster_shard *cs);
 unsigned cluster_lags_put(const struct cluster *c, struct buffer *out); /* how many rows */
 /* Moves *inout_body behind what it has read. */
 void cluster_lags_heard(const struct cluster *c, uint64_t from, struct slice *inout_body);
+
+/* --- cluster_recovery.c --- */
+
+void cluster_recovery_look(struct cluster_shard *cs);
 
 /* --- cluster_loads.c --- */
 

@@ -11,6 +11,7 @@
 #include "cluster/cluster_isolated.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_next.h"
+#include "cluster/cluster_recovery_text.h"
 #include "cluster/cluster_redis_mode.h"
 #include "cluster/cluster_reshard_report.h"
 #include "cluster/cluster_tls.h"
@@ -283,6 +284,27 @@ static void put_warnings(const struct cluster_report *r, const struct cluster_he
     }
 }
 
+static void put_recovery(const struct cluster_report *r, const struct recovery_list *list)
+{
+    put_text(r, "recovery");
+    put_array(r, list->count);
+    for (const struct recovery_note *n = list->notes; n < list->notes + list->count; n++) {
+        BUFFER_AUTO struct buffer text = {0};
+        cluster_recovery_say(r->facts.view, n, &text);
+        put_map(r, 9);
+        put_field(r, "kind", cluster_recovery_kind(n));
+        put_field(r, "node", cluster_look_name(r->facts.view, n->node));
+        put_field_int(r, "partitions", (int64_t)n->partitions);
+        put_field_int(r, "bytes_sent", (int64_t)n->sent);
+        put_field_int(r, "bytes_total", (int64_t)n->total);
+        put_field_int(r, "entries_behind", (int64_t)n->behind);
+        put_field_int(r, "attempt", (int64_t)n->attempt);
+        put_field_int(r, "slowed", (int64_t)n->delays);
+        put_text(r, "text");
+        reply_write_bulk(r->out, buffer_slice(&text));
+    }
+}
+
 void cluster_refused_say(const struct cluster_facts *f, enum refused_limit limit,
                          bool shows_clients, struct buffer *out)
 {
@@ -386,7 +408,7 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     cluster_redis_mode_say(r->facts.node, &mode);
     cluster_homes_say(view->state, mode.len > 0, &homes);
     put_map(r, (r->apart ? 15 : 17) + (homes.len > 0) + (mode.len > 0) + (refused > 0) +
-                   (spreading.len > 0));
+                   (spreading.len > 0) + (h->recovery.count > 0));
     put_field(r, "cluster", cluster_look_id(cluster_state_id(view->state), id));
     put_field_int(r, "epoch", (int64_t)cluster_state_epoch(view->state));
     put_field(r, "self", cluster_look_name(view, view->self));
@@ -436,6 +458,8 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
         put_text(r, "spreading_says");
         reply_write_bulk(r->out, buffer_slice(&spreading));
     }
+    if (h->recovery.count > 0)
+        put_recovery(r, &h->recovery);
 }
 
 /* --- MOVES --- */

@@ -484,6 +484,7 @@ static void look_at_all(struct cluster_shard *cs)
     cluster_heal_look(cs);
     cluster_sizes_measure(cs);
     cluster_lags_look(cs);
+    cluster_recovery_look(cs);
     if (handed > 0)
         cs->lead_us = timing_next_us(s->now_us, LEAD_US);
     cs->looked_us = s->now_us;

@@ -33,6 +33,7 @@
 #include "cluster/cluster_hints.h"
 #include "cluster/cluster_inner.h"
 #include "group/quorums.h"
+#include "node/recovery_notes.h"
 
 #define FORMAT        1
 #define TELL_US       1000000
@@ -506,8 +507,10 @@ void cluster_sizes_heard(struct cluster *c, uint64_t from, struct slice body)
     struct node *node = c->shard->node;
     const uint8_t *sizes, *moves, *scrubs, *wanted, *leaderless, *late;
     unsigned size_count, move_count, scrub_count, wanted_count, leaderless_count, late_count;
-    if (cluster_state_member(cluster_newest(c), from) == NULL || body.len < 1 ||
-        body.data[0] != FORMAT)
+    if (cluster_state_member(cluster_newest(c), from) == NULL)
+        return;
+    recovery_notes_decode(node->recovery_notes, from, c->shard->now_us, body);
+    if (body.len < 1 || body.data[0] != FORMAT)
         return;
     body = slice_make(body.data + 1, body.len - 1);
     if (!take_rows(&body, 2 + 8, &size_count, &sizes) ||

@@ -6,6 +6,7 @@
 #include "base/status.h"
 #include "node/busy.h"
 #include "node/flush_events.h"
+#include "node/recovery_notes.h"
 #include "node/refused.h"
 #include "ring/map.h"
 
@@ -22,6 +23,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
         slot_place(slot_layers(options->partitions, RING_LAYERS_MAX), 0, options->partitions);
     node->refused = refused_create();
     node->flush_events = flush_events_create();
+    node->recovery_notes = recovery_notes_create();
     node->leader_hints = mem_zalloc(node->places * sizeof(*node->leader_hints));
     node->parts = mem_zalloc(node->places * sizeof(*node->parts));
     node->busy = busy_create();
@@ -59,6 +61,7 @@ void node_free(struct node *node)
     buffer_free(&node->libraries);
     free(node->refused);
     free(node->flush_events);
+    recovery_notes_free(node->recovery_notes);
     free(node->leader_hints);
     free(node->parts);
     busy_free(node->busy);

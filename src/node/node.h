@@ -111,6 +111,10 @@ struct node_part {
         uint64_t step_us, lead_us, leave_us;                  /* of its shard alone, as is: */
         bool damaged;
     } heal;
+    struct node_recovery {        /* cluster/cluster_recovery.c; of its shard alone */
+        uint64_t applied, stalls; /* at the last report; reports since a write was applied */
+        uint64_t healed_ms;       /* when damaged rows were last dropped; wall time */
+    } recovery;
 };
 
 enum node_scrub_here { NODE_SCRUB_ELSEWHERE, NODE_SCRUB_UNTOLD, NODE_SCRUB_TOLD };
@@ -281,6 +285,7 @@ struct node {
     struct node_load loads[NODE_LOADS];
     struct refused *refused; /* node/refused.h */
     struct flush_events *flush_events;
+    struct recovery_notes *recovery_notes;
     struct large large;
     struct reshard_status reshard;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */

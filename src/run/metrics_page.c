@@ -374,6 +374,42 @@ static void write_partitions_moving(struct page *p)
         sample(p, p->look.health.tally.moving, NULL);
 }
 
+static void write_partitions_stalled(struct page *p)
+{
+    if (p->look.known)
+        sample(p, p->look.health.tally.stalled, NULL);
+}
+
+static struct recovery_note all_copies(const struct page *p)
+{
+    struct recovery_note all = {0};
+    for (unsigned i = 0; i < p->look.health.recovery.count; i++) {
+        const struct recovery_note *n = &p->look.health.recovery.notes[i];
+        all.partitions += recovery_is_copy(n) ? n->partitions : 0;
+        all.delays += n->delays;
+        all.attempt = n->attempt > all.attempt ? n->attempt : all.attempt;
+    }
+    return all;
+}
+
+static void write_copies(struct page *p)
+{
+    if (p->look.known)
+        sample(p, all_copies(p).partitions, NULL);
+}
+
+static void write_copies_slowing(struct page *p)
+{
+    if (p->look.known)
+        sample(p, all_copies(p).delays, NULL);
+}
+
+static void write_copy_attempt(struct page *p)
+{
+    if (p->look.known)
+        sample(p, all_copies(p).attempt, NULL);
+}
+
 static void write_spreading_progress(struct page *p)
 {
     const struct cluster_keyspace *k =

@@ -4,6 +4,7 @@
 #include "cluster/cluster_health.h"
 #include "cluster_rig.h"
 #include "ring/slot.h"
+#include "sim/world/process_private.h"
 
 static struct cluster_host *host(unsigned i)
 {
@@ -216,6 +217,44 @@ static void test_late_under_an_earlier_version(void **state)
     rig_end(&rig);
 }
 
+/* --- writes that fail --- */
+
+static unsigned stalled_at(unsigned i)
+{
+    const struct shard *s = host(i)->shard;
+    const struct cluster_facts facts = {
+        .view = s->view, .node = host(i)->node, .now_us = s->now_us};
+    struct cluster_health h;
+    cluster_health(&facts, NULL, &h);
+    cluster_health_done(&h);
+    assert_true(h.tally.stalled == 0 || strcmp(h.word, "ok") != 0);
+    return h.tally.stalled;
+}
+
+/* Two nodes answer, but store no entries, and gossip shows no fault of theirs. */
+static void test_majority_takes_no_entries(void **state)
+{
+    three_start(56);
+    rig.loading = true;
+    for (unsigned s = 0; s < 15; s++) {
+        rig_run(&rig, 1000);
+        assert_int_equal(stalled_at(1) + stalled_at(2) + stalled_at(3), 0);
+    }
+    for (unsigned i = 2; i <= 3; i++)
+        process_disk_hangs(rig.sim.p[i], 60000000, false);
+    for (unsigned s = 0; s < 12; s++) {
+        rig.sim.p[2]->disk_waits_us = rig.sim.p[3]->disk_waits_us = 0; /* the watch misses it */
+        rig_run(&rig, 1000);
+    }
+    for (unsigned i = 1; i <= 3; i++)
+        assert_true(stalled_at(i) > 0);
+    for (unsigned i = 2; i <= 3; i++)
+        process_disk_hangs(rig.sim.p[i], 0, false);
+    rig_run(&rig, 10000);
+    assert_int_equal(stalled_at(1) + stalled_at(2) + stalled_at(3), 0);
+    rig_end(&rig);
+}
+
 /* --- replicas that differ --- */
 
 /* Pretends that a scrub on node `i` has just found a difference. */
@@ -282,6 +321,7 @@ int main(void)
         cmocka_unit_test(test_leaderless_told_by_who_is_cut_off),
         cmocka_unit_test(test_late_told_by_who_died),
         cmocka_unit_test(test_late_under_an_earlier_version),
+        cmocka_unit_test(test_majority_takes_no_entries),
         cmocka_unit_test(test_difference_found_by_who_died),
         cmocka_unit_test(test_difference_with_who_is_away),
     };

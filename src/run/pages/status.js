@@ -4,7 +4,7 @@
 
 const EVERY_MS = 2000;
 const CHART_MS_MIN = 60000, CHART_MS_MAX = 300000;
-const EVENTS_SHOWN = 6, MOVES_SHOWN = 12;
+const EVENTS_SHOWN = 6, MOVES_SHOWN = 12, RECOVERY_SHOWN = 6;
 const WORDS = { ok: "ok", risk: "ok, at risk", degraded: "degraded", down: "down" };
 const $ = (id) => document.getElementById(id);
 let last = null; // the latest /status.json
@@ -322,6 +322,7 @@ function drawFacts({ backup, tls, cluster }) {
     ["Points in time", backup.points_say, backup.archive_stopped],
     ["Certificate", tls.certificate_says, tls.certificate_soon], ["Links without TLS", tls.plain_says],
     ["Redis mode", cluster?.redis_mode_says], ["Spreading", cluster?.spreading_says],
+    ...(cluster?.recovery ?? []).slice(0, RECOVERY_SHOWN).map((note, i) => [i ? "" : "Recovery", note.text]),
     ["Different builds", cluster?.builds_say], ["Conflicts", cluster?.conflicts_say, true]];
   show("facts", ...facts.filter((fact) => fact[1]).flatMap(([name, text, bad]) => [make("dt", "", name), make("dd", bad ? "bad" : "", text)]));
 }

@@ -2,6 +2,7 @@
 #include "cluster/cluster_events.h"
 #include "cluster/cluster_usage.h"
 #include "handlers/fake_cluster.h"
+#include "node/recovery_notes.h"
 
 #define BEGIN_MS UINT64_C(1700000000000)
 
@@ -94,6 +95,37 @@ static void test_down_before_the_start(void **state)
     set_reach(2, CLUSTER_ALIVE);
     look(30);
     expect_news("member: This node started. recovery: Node n3 is back after at least 30 s. ");
+    cluster_events_free(events);
+}
+
+/* n2 reports that it heals some partitions, and when it last healed one. 0: no such note. */
+static void tell_healing(uint64_t partitions, uint64_t healed_ms)
+{
+    struct recovery_note notes[] = {
+        {.kind = RECOVERY_HEALS, .node = fake_member(1), .partitions = partitions},
+        {.kind = RECOVERY_HEALED, .node = fake_member(1), .partitions = 1, .healed_ms = healed_ms}};
+    const struct recovery_list list = {notes + (partitions == 0),
+                                       (partitions != 0) + (healed_ms != 0)};
+    BUFFER_AUTO struct buffer report = {0};
+    recovery_list_encode(&list, 0, &report);
+    recovery_notes_decode(node->node->recovery_notes, fake_member(1), passed_s * 1000000,
+                          buffer_slice(&report));
+    look(1);
+}
+
+static void test_healing(void **state)
+{
+    begin(true);
+    tell_healing(2, 0);
+    tell_healing(0, 0); /* it restarts, and finds the damage again */
+    tell_healing(2, 0);
+    tell_healing(1, 500);
+    expect_news("member: This node started. failure: Node n2 has found damaged rows. ");
+    tell_healing(0, 600);
+    tell_healing(0, 600);
+    expect_news("recovery: Node n2 has healed its damaged rows. ");
+    tell_healing(0, 700); /* found and healed between two reports */
+    expect_news("recovery: Node n2 has healed its damaged rows. ");
     cluster_events_free(events);
 }
 
@@ -258,7 +290,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         THREE(test_failures),       THREE(test_down_before_the_start),
         THREE(test_join_and_leave), THREE(test_backups),
-        THREE(test_usage),
+        THREE(test_usage),          THREE(test_healing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,140 @@
+/* How status shows the members' reports of copies, healing and stalled writes. */
+#include "handlers/fake_cluster.h"
+#include "node/recovery_notes.h"
+
+#define HEALTH_OK              "$6\r\nhealth\r\n$2\r\nok\r\n"
+#define N1                     fake_member(0)
+#define N2                     fake_member(1)
+#define N3                     fake_member(2)
+#define TELL(from, shard, ...) tell(from, shard, (struct recovery_note){__VA_ARGS__})
+
+static void hear(uint64_t from, struct slice report)
+{
+    recovery_notes_decode(node->node->recovery_notes, from, node->mono_us, report);
+}
+
+/* A note of no partitions stands for an empty report. */
+static void tell(uint64_t from, unsigned shard, struct recovery_note note)
+{
+    BUFFER_AUTO struct buffer report = {0};
+    recovery_list_encode(&(struct recovery_list){&note, note.partitions > 0}, shard, &report);
+    hear(from, buffer_slice(&report));
+}
+
+static void expect_not(const char *text)
+{
+    assert_null(strstr(ask_text("CLUSTER STATUS"), text));
+}
+
+static unsigned notes_at(uint64_t now_us)
+{
+    RECOVERY_LIST_AUTO struct recovery_list list =
+        recovery_notes_list(node->node->recovery_notes, now_us);
+    return list.count;
+}
+
+static void test_copies_are_summed(void **state)
+{
+    TELL(N1, 0, RECOVERY_SNAPSHOT, N3, .partitions = 1, .first = 7, .sent = 1 << 20,
+         .total = 4 << 20, .attempt = 3, .delays = 1);
+    TELL(N2, 0, RECOVERY_SNAPSHOT, N3, .partitions = 99, .total = 2 << 20, .attempt = 1,
+         .still = 2);
+    TELL(N2, 1, RECOVERY_LOG, N3, .partitions = 1, .first = FAKE_PARTITIONS, .behind = 500);
+    expect_in("CLUSTER STATUS", "$8\r\nrecovery\r\n*2\r\n");
+    expect_in("CLUSTER STATUS",
+              "node n3 gets a snapshot of 100 partitions: 1.0 MiB of about 6.0 MiB, attempt 3; no "
+              "progress in 2 partitions; writers of 1 partition are slowed\r\n");
+    expect_in("CLUSTER STATUS", "node n3 catches up with the cluster log: 500 entries behind\r\n");
+    expect_in("CLUSTER STATUS", HEALTH_OK);
+    TELL(N2, 0, .partitions = 0);
+    expect_in("CLUSTER STATUS", "node n3 gets a snapshot of partition 7: 1.0 MiB of about 4.0 MiB");
+    assert_int_equal(notes_at(node->mono_us + RECOVERY_VALID_US - 1), 2);
+    assert_int_equal(notes_at(node->mono_us + RECOVERY_VALID_US), 0);
+}
+
+static void test_bad_reports(void **state)
+{
+    BUFFER_AUTO struct buffer report = {0};
+    RECOVERY_LIST_AUTO struct recovery_list list = {0};
+    recovery_list_add(&list, &(struct recovery_note){RECOVERY_LAST_COPY, 5, 6, .partitions = -1});
+    recovery_list_encode(&list, 0, &report);
+    for (size_t len = 0; len < report.len; len++)
+        hear(N2, slice_make(report.data, len));
+    report.data[0]++; /* another format */
+    hear(N2, buffer_slice(&report));
+    TELL(N3, 0, RECOVERY_KINDS, N3, .partitions = 1);
+    expect_not("recovery");
+    report.data[0]--;
+    hear(N2, buffer_slice(&report));
+    expect_in("CLUSTER STATUS", "node ? can't heal 18446744073709551615 partitions without");
+    for (unsigned i = 0; i < RECOVERY_NOTES_MAX + 9; i++)
+        TELL(N3, i, RECOVERY_HEALS, i, .partitions = 1);
+    assert_int_equal(notes_at(node->mono_us), RECOVERY_NOTES_MAX);
+}
+
+static void test_only_failing_writes_degrade_others(void **state)
+{
+    for (unsigned kind = RECOVERY_NO_COPY; kind < RECOVERY_KINDS; kind++) {
+        TELL(N2, 0, kind, N2, .partitions = 1);
+        expect_in("CLUSTER STATUS", HEALTH_OK);
+    }
+    TELL(N2, 0, RECOVERY_BLOCKED, N2, .partitions = 2, .first = 9);
+    TELL(N3, 0, RECOVERY_STALLED, N3, .partitions = 1, .first = 4);
+    expect_in("STATUS", "health      degraded: writes fail in 3 partitions (first: partition 4)\n");
+    TELL(N2, 0, .partitions = 0);
+    TELL(N3, 0, RECOVERY_LOG_STALLED, N3, .partitions = 1);
+    expect_in("STATUS", "health      degraded: the cluster log is stalled");
+    TELL(N3, 0, .partitions = 0);
+    expect_in("CLUSTER STATUS", HEALTH_OK);
+}
+
+static void test_remedies(void **state)
+{
+    TELL(N2, 0, RECOVERY_NO_COPY, N2, .partitions = 1);
+    TELL(N3, 0, RECOVERY_NO_COPY, N3, .partitions = 1);
+    assert_int_equal(count_of(ask_text("CLUSTER STATUS"), "restore a backup"), 1);
+    TELL(N2, 0, RECOVERY_OLD_BUILD, N2, N3, .partitions = 1);
+    expect_in("CLUSTER STATUS", "upgrade node n3: ");
+    TELL(N2, 0, RECOVERY_NO_ROOM, N2, .partitions = 1);
+    expect_in("CLUSTER STATUS", "on node n2 for a second copy of a partition, or replace the node");
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    expect_in("CLUSTER STATUS", "on node n2 for a second copy of a partition: ");
+    expect_in("CLUSTER STATUS", "CLUSTER REMOVE n3");
+    TELL(N2, 0, RECOVERY_LAST_COPY, N2, N3, .partitions = 1);
+    expect_in("CLUSTER STATUS", "start node n3 again: it has the only whole copy");
+    expect_not("CLUSTER REMOVE");
+    fake_reach[2] = CLUSTER_ALIVE;
+    fake_publish();
+    for (unsigned i = 0; i < node->count; i++)
+        node->shards[i].shard->view->peers[1].disk_hung =
+            node->shards[i].shard->view->peers[1].unwritable = true;
+    expect_in("CLUSTER STATUS", "keep the data directory of node n3, which may have the only copy");
+    expect_not("CLUSTER REMOVE");
+}
+
+static void test_damaged_node_is_kept(void **state)
+{
+    node->node->damaged_files = 1;
+    TELL(N2, 0, RECOVERY_HEALS, N2, .partitions = 1);
+    expect_in("CLUSTER STATUS", "remove it from the cluster");
+    TELL(N1, 0, RECOVERY_HEALS, N1, .partitions = 1);
+    expect_not("remove it from the cluster");
+    TELL(N1, 0, .partitions = 0);
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    expect_not("remove it from the cluster");
+    expect_in("CLUSTER STATUS", "check this node's disk, and keep its data directory");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        THREE(test_copies_are_summed),
+        THREE(test_bad_reports),
+        THREE(test_only_failing_writes_degrade_others),
+        THREE(test_remedies),
+        THREE(test_damaged_node_is_kept),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
