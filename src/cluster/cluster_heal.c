@@ -11,7 +11,7 @@
 #include "store/tier_damage.h"
 #include "wire/version.h"
 
-enum { DAMAGED = 2, SOUND = 3 };
+enum { DAMAGED = 2, SOUND = 3, BEHIND = 5 };
 #define BODY_BYTES 11
 #define STEP_US    500000   /* between two messages, handovers or proposals for a partition */
 #define VALID_US   3000000  /* of a message */
@@ -40,20 +40,26 @@ static bool knows_repair(const struct shard *s, uint64_t node)
     return m != NULL && (m->features >> WIRE_FEATURE_REPAIR & 1);
 }
 
-/* When that owner last said DAMAGED. NULL: the node is no owner. */
-static uint64_t *said_us(const struct shard *s, unsigned place, uint64_t node)
+/* Returns the node's position among the owners, or -1. */
+static int owner_at(const struct shard *s, unsigned place, uint64_t node)
 {
     const struct ring_row row = row_of(s, place);
     for (unsigned i = 0; i < row.owners.count; i++)
         if (row.owners.list[i].node == node)
-            return &s->node->parts[place].heal.damaged_us[i];
-    return NULL;
+            return (int)i;
+    return -1;
 }
 
 bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node)
 {
-    const uint64_t *us = node != s->view->self ? said_us(s, place, node) : NULL;
-    return us != NULL && is_recent(s, DAMAGE_GET(*us));
+    int at = node != s->view->self ? owner_at(s, place, node) : -1;
+    return at >= 0 && is_recent(s, DAMAGE_GET(s->node->parts[place].heal.damaged_us[at]));
+}
+
+bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node)
+{
+    int at = node != s->view->self ? owner_at(s, place, node) : -1;
+    return at >= 0 && is_recent(s, DAMAGE_GET(s->node->parts[place].heal.unfit_us[at]));
 }
 
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
@@ -64,9 +70,11 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
         return;
     unsigned place = bytes_get_u16(body.data + 1);
     struct node_heal *heal = &s->node->parts[place].heal;
-    uint64_t *damaged_us = said_us(s, place, from);
-    if (body.data[0] == DAMAGED && damaged_us != NULL)
-        DAMAGE_SET(*damaged_us, s->now_us);
+    int at = owner_at(s, place, from);
+    if (at >= 0 && (body.data[0] == DAMAGED || body.data[0] == BEHIND)) {
+        DAMAGE_SET(heal->damaged_us[at], body.data[0] == DAMAGED ? s->now_us : 0);
+        DAMAGE_SET(heal->unfit_us[at], s->now_us);
+    }
     if (body.data[0] == DAMAGED &&
         (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
         DAMAGE_SET(heal->asked_us, s->now_us);
@@ -150,7 +158,7 @@ bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g)
     const struct ring_row row = row_of(cs->shard, group_id(g));
     bool any = false;
     for (unsigned i = 0; i < row.owners.count; i++)
-        any |= cluster_heal_said(cs->shard, group_id(g), row.owners.list[i].node);
+        any |= cluster_heal_unfit(cs->shard, group_id(g), row.owners.list[i].node);
     return any && cluster_lead_away(cs, g, &row.owners, 0);
 }
 
@@ -239,7 +247,7 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     struct node_heal *heal = &s->node->parts[place].heal;
     struct group *g = groups_find(s->node->groups[s->id], place);
     bool damaged = is_damaged(cs, place, part), asked = is_recent(s, DAMAGE_GET(heal->asked_us));
-    bool lags = g != NULL && group_repairing(g); /* it is no fit leader or donor yet */
+    bool lags = g != NULL && group_repairing(g);
     if (damaged != heal->damaged)
         log_event(LOG_NOTICE, damaged ? "damaged_rows_found" : "damaged_rows_dropped",
                   "partition=%u", place);
@@ -259,7 +267,7 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     if (damaged && (g != NULL || !engine_installing(s->engine)))
         step_damaged(cs, place, &row);
     else if (lags)
-        tell(s, DAMAGED, place, &row);
+        tell(s, BEHIND, place, &row);
     else if (!damaged && DAMAGE_GET(part->sound) == check && takes_part(s, place, &row))
         tell(s, SOUND, place, &row);
 }

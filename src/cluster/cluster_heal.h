@@ -2,7 +2,8 @@
  * other owners that it is DAMAGED, so that they hand it no leadership and ask it for no rows.
  *
  * A member of a Raft group hands over its leadership, and copies the rows of an owner that is not
- * known to be damaged (group/group_repair.h). The map does not change.
+ * known to be damaged (group/group_repair.h). The map does not change. It then says that it is
+ * BEHIND, and still gets no leadership, until it has applied what came meanwhile.
  *
  * A replica of a quorum keyspace may have the only copy of a write, so it moves:
  *
@@ -14,10 +15,10 @@
  *
  * Builds without WIRE_FEATURE_REPAIR heal Raft groups by the move too, so they get that answer.
  *
- * Both messages are repeated. They are a MESSAGE_CLUSTER_SIZES of a format that older builds
+ * The messages are repeated. They are a MESSAGE_CLUSTER_SIZES of a format that older builds
  * ignore:
  *
- *   u8 2 DAMAGED, 3 SOUND | u16 place | u64 epoch of its row; little endian */
+ *   u8 2 DAMAGED, 3 SOUND, 5 BEHIND | u16 place | u64 epoch of its row; little endian */
 #pragma once
 
 #include "cluster/cluster_inner.h"
@@ -26,5 +27,6 @@ void cluster_heal_look(struct cluster_shard *cs); /* after the shard has looked 
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body);
 /* Whether that other owner has lately said that its replica is damaged. */
 bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node);
-/* If some owner is damaged, hands the leadership to one that is not. Returns whether it did. */
+bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node); /* or behind */
+/* If some owner is unfit, hands the leadership to one that is not. Returns whether it did. */
 bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g);

@@ -67,7 +67,7 @@ static bool is_ready(const struct cluster_shard *cs, const struct group *g, uint
     uint64_t match, heard_us;
     group_status(g, &status);
     return is_able(peer) && peer->reach == CLUSTER_ALIVE &&
-           !cluster_heal_said(cs->shard, group_id(g), node) &&
+           !cluster_heal_unfit(cs->shard, group_id(g), node) &&
            (env->ops->link == NULL || env->ops->link(env, node) != 0) &&
            raft_progress(group_raft(g), replica, &match, &heard_us) == 0 && match > 0 &&
            match + BEHIND_MAX >= status.raft.last_index && heard_us + HEARD_US > cs->shard->now_us;

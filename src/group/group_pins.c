@@ -249,8 +249,8 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     }
     bool stalls = pin->catches_up && now_us < pin->moved_us + HOLD_US;
     pin->holds = (c->moves || stalls) && pin->from != UINT64_MAX;
-    if (PLANTED(pin_ends_early) && !copies)
-        pin->holds = pin->catches_up = false;
+    if (PLANTED(pin_ends_early) && c->sent > c->total / 2)
+        pin->from = UINT64_MAX;
     if (PLANTED(pin_paces_for_still))
         c->moves = pin->holds = pin->catches_up = match < ps->commits[0];
 }
