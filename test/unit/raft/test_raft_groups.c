@@ -600,8 +600,8 @@ static void test_snapshot(void **state)
                 "1>3 snapshot 1 index=6,1 offset=16 n=16\n"
                 "3>1 snapshot_result 1 wanted index=6 offset=32\n"
                 "1>3 snapshot 1 index=6,1 offset=32 n=8 done\n"
-                "3>1 snapshot_result 1 installed index=6 offset=0\n"
                 "3: config 1v 2v 3v\n"
+                "3>1 snapshot_result 1 installed index=6 offset=0\n" /* once the log says so */
                 "1>3 append 1 prev=6,1 commit=7 n=1\n"
                 "3: commit 7\n"
                 "3>1 append_result 1 yes index=7\n");
