@@ -610,7 +610,8 @@ static void judge_damage(const struct cluster_facts *f, struct cluster_health *h
     add_reason(h, "degraded", "this node has a damaged file %s%s: reads of it fail", name, others);
 }
 
-/* A damaged file alone degrades only its own node. Writes that fail degrade all nodes. */
+/* A damaged file alone degrades only its own node. Writes that fail concern all nodes, and come
+ * before all reasons that are no outage. */
 static void judge_stalls(struct cluster_health *h)
 {
     bool log = false;
@@ -623,11 +624,17 @@ static void judge_stalls(struct cluster_health *h)
         h->tally.stalled += (unsigned)n->partitions;
         first = n->first < first ? n->first : first;
     }
-    if (h->tally.stalled > 0) {
-        h->stands |= h->reason_count == 0;
-        add_reason(h, "degraded", "writes fail in %u %s (first: partition %llu)",
-                   COUNTED(h->tally.stalled, "partition", "partitions"), (unsigned long long)first);
+    bool is_first = h->tally.stalled > 0 && strcmp(h->word, "down") != 0;
+    unsigned others = h->reason_count - (h->reason_count == CLUSTER_REASONS_MAX);
+    if (is_first) {
+        memmove(h->reasons[1], h->reasons[0], others * sizeof(h->reasons[0]));
+        h->reason_count = 0;
+        h->stands = false;
     }
+    if (h->tally.stalled > 0)
+        add_reason(h, "down", "writes fail in %u %s (first: partition %llu)",
+                   COUNTED(h->tally.stalled, "partition", "partitions"), (unsigned long long)first);
+    h->reason_count += is_first ? others : 0;
     if (log)
         add_reason(h, "degraded", "the cluster log is stalled: changes of the cluster fail");
 }

@@ -11,7 +11,7 @@
  * change it.
  *
  *   ok        everything is served, and there is no fault
- *   degraded  there is a fault; everything is served, unless the reason says otherwise
+ *   degraded  everything is served, but there is a fault
  *   down      something is not served, or not to clients of this node
  *
  * All functions except cluster_health() need a view that has the cluster's members. */

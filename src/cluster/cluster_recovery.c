@@ -1,6 +1,7 @@
 /* Each shard reports to all members what its replicas know of recoveries (node/recovery_notes.h):
  * a leader its followers' copies and its stalled writes, and a damaged replica whether it can heal.
  * It does so once a second while it has notes, and once more when they end. */
+#include "base/status.h"
 #include "cluster/cluster_heal.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
@@ -13,13 +14,15 @@
 #define BLOCKED_REPORTS 3
 #define STALLED_REPORTS 5
 
-static void note_copies(const struct cluster_view *view, const struct group *g,
+/* Returns whether writers wait for one of them. */
+static bool note_copies(const struct cluster_view *view, const struct group *g,
                         struct recovery_list *list)
 {
     static const uint8_t kinds[] = {[GROUP_COPY_LOG] = RECOVERY_LOG,
                                     [GROUP_COPY_SNAPSHOT] = RECOVERY_SNAPSHOT,
                                     [GROUP_COPY_REPAIR] = RECOVERY_REPAIR};
     const struct raft_config *config = group_config(g);
+    bool delays = false;
     for (unsigned i = 0; i < config->count; i++) {
         struct group_copy copy;
         uint64_t node = config->members[i].node;
@@ -35,19 +38,22 @@ static void note_copies(const struct cluster_view *view, const struct group *g,
                                                         .still = !copy.moves,
                                                         .delays = copy.delays,
                                                         .attempt = copy.attempt});
+        delays |= copy.delays;
     }
+    return delays;
 }
 
 /* Whatever the cause, writes fail if the leader has entries or refuses them, and applies none. A
  * blocked follower counts too, since blocked replicas may pass the leadership around. */
 static void note_stall(const struct cluster_facts *f, const struct shard *s, const struct group *g,
-                       struct recovery_list *list)
+                       bool delays, struct recovery_list *list)
 {
     unsigned place = group_id(g);
     struct node_recovery *own = &s->node->parts[place].recovery;
     struct group_status status;
     group_status(g, &status);
-    bool waits = status.raft.last_index > status.raft.applied || shard_pressure_status(s) != 0;
+    bool waits = status.raft.last_index > status.raft.applied || delays ||
+                 (shard_pressure_status(s) != 0 && engine_flush_error(s->engine) != 0);
     bool stalls =
         status.raft.applied == own->applied && (status.blocked || (group_leads(g) && waits));
     own->applied = status.raft.applied;
@@ -94,7 +100,7 @@ static enum recovery_kind outlook(const struct cluster_facts *f, const struct sh
     const struct group *g = groups_find(s->node->groups[s->id], place);
     if (g != NULL)
         group_status(g, &status);
-    return status.repair_error != 0 ? RECOVERY_NO_ROOM : RECOVERY_HEALS;
+    return status.repair_error == ST_NOSPACE ? RECOVERY_NO_ROOM : RECOVERY_HEALS;
 }
 
 static void note_damage(const struct cluster_facts *f, const struct shard *s, unsigned place,
@@ -123,10 +129,8 @@ void cluster_recovery_look(struct cluster_shard *cs)
     struct groups *gs = s->node->groups[s->id];
     bool works = !s->view->removed && !node_disk_failed(s->node); /* else nothing heals here */
     const struct group *g;
-    for (uint32_t at = 0; works && (g = groups_next(gs, &at)) != NULL;) {
-        note_copies(s->view, g, &list);
-        note_stall(&f, s, g, &list);
-    }
+    for (uint32_t at = 0; works && (g = groups_next(gs, &at)) != NULL;)
+        note_stall(&f, s, g, note_copies(s->view, g, &list), &list);
     for (unsigned place = 0; works && s->node->damage != NULL && place < s->node->places; place++)
         if (node_shard_index(s->node, (uint16_t)place) == s->id)
             note_damage(&f, s, place, &list);

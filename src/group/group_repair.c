@@ -190,6 +190,7 @@ void group_repair_begin(struct group *g, uint64_t donor, uint64_t donor_node)
     CHECK(x->phase == IDLE);
     g->of->repairs++;
     x->attempt++;
+    x->error = 0;
     x->donor = donor;
     x->donor_node = donor_node;
     x->stream = g->shard->env->ops->random(g->shard->env) | 1;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/logger.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
@@ -17,7 +18,7 @@
 #define META_FORMAT     1
 #define META_HEAD_BYTES (1 + 8 + 8)
 #define PAUSE_TIMES     4 /* the duration of a copy that has failed */
-#define PAUSE_US_MAX    600000000
+#define PAUSE_US_MAX    120000000
 
 struct group_install {
     struct group *group;
@@ -110,6 +111,10 @@ static void install_step(struct engine_install *rows, int st)
     if (g->rare == NULL || g->rare->install != x || g->state != GROUP_RUNNING || g->doomed) {
         tell(x, SNAPSHOT_REFUSED, true);
     } else if (st != 0) {
+        log_event(LOG_WARNING, "install_failed", "partition=%u error=%s do=%s", g->partition,
+                  status_text(st),
+                  "check this node's disk: it needs space for a second copy of the partition. "
+                  "The snapshot is tried again within two minutes");
         g->rare->install_from_us = g->shard->now_us + group_rows_pause_us(g, x->began_us);
         tell(x, SNAPSHOT_REFUSED, true);
     } else if (finished) {

@@ -80,7 +80,7 @@ static void test_only_failing_writes_degrade_others(void **state)
     }
     TELL(N2, 0, RECOVERY_BLOCKED, N2, .partitions = 2, .first = 9);
     TELL(N3, 0, RECOVERY_STALLED, N3, .partitions = 1, .first = 4);
-    expect_in("STATUS", "health      degraded: writes fail in 3 partitions (first: partition 4)\n");
+    expect_in("STATUS", "health      down: writes fail in 3 partitions (first: partition 4)\n");
     TELL(N2, 0, .partitions = 0);
     TELL(N3, 0, RECOVERY_LOG_STALLED, N3, .partitions = 1);
     expect_in("STATUS", "health      degraded: the cluster log is stalled");
