@@ -328,7 +328,7 @@ void group_bound_message(struct group *g, uint64_t node, const struct raft_messa
 /* --- groups_clock.c --- */
 
 uint64_t groups_clock_stamp(struct groups *gs); /* for a frame that leaves now */
-void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp);
+void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp, uint64_t arrived_us);
 void groups_wall_judge(struct groups *gs); /* by what was heard so far */
 void groups_clock_turn(struct groups *gs); /* ... now and then */
 /* The time by which writes of quorum keyspaces are stamped; 0: nobody confirms this node's clock

@@ -1,9 +1,10 @@
 /* The time by which the rows of groups live, and whether this node's clock tells it.
  *
  * A frame says what its sender's wall clock was when it left. Less the receiver's monotonic clock
- * that is a lower bound of the sender's clock (base/wall_judge.h), off by what the frame took on
- * its way; the highest of the last seconds is taken. A frame also says whether its sender knows
- * that its clock is off. When that changes the clock was set, and earlier frames no longer count.
+ * at its arrival, that is a lower bound of the sender's clock (base/wall_judge.h), off by what the
+ * frame took on its way; the highest of the last seconds is taken. A frame also says whether its
+ * sender knows that its clock is off. When that changes the clock was set, and earlier frames no
+ * longer count.
  *
  * A node whose clock is off by more than max-clock-skew hands its leaderships to nodes whose clocks
  * are right. Where nobody can take one over it goes on leading, and the time of its entries is that
@@ -49,10 +50,10 @@ uint64_t groups_clock_stamp(struct groups *gs)
     return hlc_stamp(gs->shard->wall_ms, groups_clock_bad(gs) ? CLOCK_OFF : 0);
 }
 
-void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp)
+void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp, uint64_t arrived_us)
 {
     struct groups_peer *peer = map64_get(gs->peers, node);
-    int64_t ahead_ms = (int64_t)hlc_wall_ms(stamp) - mono_ms(gs);
+    int64_t ahead_ms = (int64_t)hlc_wall_ms(stamp) - (int64_t)(arrived_us / 1000);
     uint64_t now_us = gs->shard->now_us;
     if (peer == NULL)
         return; /* nothing of ours went there: no leader asks for its clock */

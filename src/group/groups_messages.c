@@ -289,7 +289,8 @@ void groups_message_queued(struct groups *gs, struct slice bytes, uint64_t arriv
         gs->epoch_heard = frame.head.epoch;
     if (gs->options.epoch != NULL)
         gs->options.epoch(gs->options.ctx, frame.head.from, frame.head.epoch);
-    groups_clock_heard(gs, frame.head.from, frame.head.stamp);
+    groups_clock_heard(gs, frame.head.from, frame.head.stamp,
+                       arrived_us != UINT64_MAX ? arrived_us : gs->shard->now_us);
     hlc_merge(&gs->shard->hlc, frame.head.stamp, gs->shard->now_ms, SKEW_MS_MAX);
     gs->step_us = gs->shard->env->ops->now_mono_us(gs->shard->env); /* it has come by now */
     gs->waited_ms = gs->step_us > arrived_us ? (uint32_t)((gs->step_us - arrived_us) / 1000) : 0;

@@ -3,5 +3,6 @@
 
 #include "group/groups.h"
 
-/* As groups_message(). The staleness of replicas counts from arrived_us (monotonic). */
+/* As groups_message(). The staleness of replicas and the sender's clock are judged by arrived_us
+ * (monotonic). */
 void groups_message_queued(struct groups *gs, struct slice frame, uint64_t arrived_us);

@@ -3,6 +3,7 @@
 #include "group/group_barrier.h"
 #include "group/group_pins.h"
 #include "group/group_private.h"
+#include "group/groups_messages.h"
 #include "group_rig.h"
 
 static void test_quiet(void **state)
@@ -322,6 +323,39 @@ static void test_clock_ahead_lost_heir(void **state)
     rig_run(&rig, 5000000);
     assert_int_equal(leader_of(&rig, 0), heir);
     rig_end(&rig);
+}
+
+/* For six seconds the node takes only frames that are three seconds old, and have spent `queued_us`
+ * of that in its own queue. Returns whether it then finds its clock wrong. */
+static bool old_frames_alarm(uint64_t queued_us)
+{
+    rig_start(&rig, 12, 3);
+    rig_run(&rig, 5000000);
+    unsigned node = leader_of(&rig, 0), others[] = {node % 3 + 1, (node + 1) % 3 + 1};
+    struct groups *gs = host_of(&rig, node)->on.groups;
+    for (unsigned i = 0; i < 2; i++)
+        process_die(rig.p[others[i]], PROCESS_KILL);
+    for (unsigned i = 0; i < 60; i++) {
+        const struct frame_head head = {.version = wire_versions.own,
+                                        .cluster = gs->options.cluster,
+                                        .from = others[i % 2],
+                                        .to = node,
+                                        .stamp = hlc_stamp(gs->shard->wall_ms - 3000, 0)};
+        struct frame_writer frame = {0};
+        groups_message_queued(gs, frame_finish(&frame, &head), gs->shard->now_us - queued_us);
+        frame_writer_free(&frame);
+        rig_run(&rig, 100000);
+    }
+    bool alarm = groups_clock_bad(gs);
+    rig_end(&rig);
+    return alarm;
+}
+
+/* Frames that wait for a busy shard are no sign of a wrong clock. */
+static void test_clock_of_queued_frames(void **state)
+{
+    assert_true(old_frames_alarm(0));
+    assert_false(old_frames_alarm(3000000));
 }
 
 /* The log moves on while snapshots are sent, further than it is kept otherwise: they arrive all the
@@ -723,6 +757,7 @@ int main(void)
         cmocka_unit_test(test_clock_ahead),
         cmocka_unit_test(test_clock_ahead_witness_gone),
         cmocka_unit_test(test_clock_ahead_lost_heir),
+        cmocka_unit_test(test_clock_of_queued_frames),
         cmocka_unit_test(test_unreadable),
         cmocka_unit_test(test_full_table),
     };
