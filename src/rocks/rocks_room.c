@@ -11,6 +11,9 @@
 #define VICTIM_BYTES_MIN  (UINT64_C(512) << 20)
 #define VICTIM_ROUNDS_MAX 16
 #define STAT_BLOCK_BYTES  512
+#define WAIT_FILES        40 /* at level 0: with more, ingests wait */
+#define WAIT_MIB_MS       2  /* for each further file, and each MiB of rows */
+#define WAIT_MAX_MS       10000
 
 static uint64_t property(rocksdb_t *db, const char *name)
 {
@@ -43,6 +46,16 @@ static uint64_t table_bytes(rocksdb_t *db, uint64_t below_level0_max)
 uint64_t rocks_room_level0_bytes(rocksdb_t *db)
 {
     return table_bytes(db, 0);
+}
+
+/* Copies of many small partitions leave many files, but little to compact. So level 0 counts as no
+ * more files than it could have of the ingest's size. */
+uint64_t rocks_room_wait_ms(uint64_t level0_files, uint64_t level0_bytes, uint64_t file_bytes,
+                            uint64_t row_bytes)
+{
+    uint64_t files = least(level0_files, level0_bytes / (file_bytes + 1));
+    uint64_t excess = files - least(files, WAIT_FILES);
+    return least(excess * ((row_bytes >> 20) + 1) * WAIT_MIB_MS, WAIT_MAX_MS);
 }
 
 uint64_t rocks_room_blob_bytes(rocksdb_t *db)

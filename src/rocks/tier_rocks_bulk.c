@@ -13,16 +13,15 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/rocks_room.h"
 #include "rocks/tier_rocks_private.h"
 #include "store/pace.h"
 #include "store/record.h"
 
-#define BULK_FILE_BYTES       (256u << 20) /* fewer files at level 0 for a big flush */
-#define ROOM_LOOK_BYTES       (1u << 20) /* the disk's room is looked at each time so much is written */
-#define LEVEL0_WAIT_FILES     40
-#define LEVEL0_WAIT_STEP_MS   20
-#define LEVEL0_WAIT_MAX_STEPS 500
-#define KEEP_WAIT_STEP_MS     1
+#define BULK_FILE_BYTES     (256u << 20) /* fewer files at level 0 for a big flush */
+#define ROOM_LOOK_BYTES     (1u << 20) /* the disk's room is looked at each time so much is written */
+#define LEVEL0_WAIT_STEP_MS 20
+#define KEEP_WAIT_STEP_MS   1
 
 struct rocks_bulk { /* struct tier_bulk */
     struct tier_rocks *rocks;
@@ -30,7 +29,8 @@ struct rocks_bulk { /* struct tier_bulk */
     char **files;
     size_t files_count, files_cap;
     uint64_t looked_bytes; /* of the file being written, when the disk's room was last looked at */
-    bool expires;          /* some of its rows do */
+    uint64_t row_bytes, file_bytes; /* of the bulk, before and after compression */
+    bool expires;                   /* some of its rows do */
 };
 
 int rocks_bulk(struct tier *t, struct tier_bulk **ret_bulk)
@@ -62,7 +62,10 @@ static int bulk_open_file(struct rocks_bulk *b)
 static int bulk_close_file(struct rocks_bulk *b)
 {
     char *error = NULL;
+    uint64_t bytes = 0;
     rocksdb_sstfilewriter_finish(b->writer, &error);
+    rocksdb_sstfilewriter_file_size(b->writer, &bytes);
+    b->file_bytes += bytes;
     rocksdb_sstfilewriter_destroy(b->writer);
     b->writer = NULL;
     return rocks_status(b->rocks, error);
@@ -93,6 +96,7 @@ int rocks_bulk_add(struct tier_bulk *bulk, struct slice row, struct slice value)
             return st;
     }
     pace_row(row.len + value.len);
+    b->row_bytes += row.len + value.len;
     b->expires |= value.len > 0 && (value.data[0] & RECORD_EXPIRES);
     char *error = NULL;
     rocksdb_sstfilewriter_put(b->writer, (const char *)row.data, row.len, (const char *)value.data,
@@ -120,19 +124,22 @@ void rocks_bulk_abort(struct tier_bulk *bulk)
     free(b);
 }
 
-static void level0_wait(struct tier_rocks *r)
+static void level0_wait(const struct rocks_bulk *b)
 {
     const struct timespec step = {.tv_nsec = LEVEL0_WAIT_STEP_MS * 1000000L};
-    for (int i = 0; i < LEVEL0_WAIT_MAX_STEPS && !atomic_load(&r->compact_later) &&
-                    rocks_level0_files(r) >= LEVEL0_WAIT_FILES;
-         i++)
+    struct tier_rocks *r = b->rocks;
+    for (uint64_t ms = LEVEL0_WAIT_STEP_MS;
+         !atomic_load(&r->compact_later) &&
+         ms <= rocks_room_wait_ms(rocks_level0_files(r), rocks_room_level0_bytes(r->db),
+                                  b->file_bytes, b->row_bytes);
+         ms += LEVEL0_WAIT_STEP_MS)
         nanosleep(&step, NULL);
 }
 
 static int bulk_ingest(struct rocks_bulk *b)
 {
     struct tier_rocks *r = b->rocks;
-    level0_wait(r);
+    level0_wait(b);
     int st = rocks_ingest(r, (const char *const *)b->files, b->files_count);
     atomic_store(&r->changed, true);
     atomic_store(&r->gets, 0);

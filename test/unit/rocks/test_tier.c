@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/prng.h"
 #include "base/status.h"
+#include "rocks/rocks_room.h"
 #include "rocks/tier_rocks.h"
 #include "sim/world/tier.h"
 #include "store/record.h"
@@ -421,6 +422,21 @@ static void test_rocks_compact_later(void **state)
     finish(&f);
 }
 
+/* A backlog at level 0 slows flushes step by step, and small files hardly count for a large one. */
+static void test_rocks_level0_wait(void **state)
+{
+    const uint64_t small = 8 << 20, large = 128 << 20;
+    uint64_t before = 0;
+    assert_int_equal(rocks_room_wait_ms(40, 40 * large, small, small), 0);
+    for (uint64_t files = 41; files < 200; files++) {
+        uint64_t wait_ms = rocks_room_wait_ms(files, files * large, small, small);
+        assert_in_range(wait_ms, before + 1, before + 20);
+        before = wait_ms;
+    }
+    assert_int_equal(rocks_room_wait_ms(100, 100 * large, large, large), 10000);
+    assert_int_equal(rocks_room_wait_ms(800, 8 * large, large, large), 0);
+}
+
 static void put_records(struct fixture *f, unsigned count, uint8_t flags, size_t bytes)
 {
     struct tier_bulk *bulk;
@@ -642,6 +658,7 @@ int main(void)
         cmocka_unit_test(test_rocks_meta_stays),
         cmocka_unit_test(test_rocks_rewrite),
         cmocka_unit_test(test_rocks_compact_later),
+        cmocka_unit_test(test_rocks_level0_wait),
         cmocka_unit_test(test_rocks_reclaim),
         cmocka_unit_test(test_rocks_open_errors),
         cmocka_unit_test(test_rocks_bulk_debris),
