@@ -92,6 +92,18 @@ static void ask_for_next(struct groups *gs)
     set(&part_of(gs, c.next)->scrub_wanted, NODE_SCRUB_TRIES);
 }
 
+/* The replica that differed may have been replaced, as when a damaged one heals. */
+static void ask_after_moves(struct groups *gs)
+{
+    uint32_t at = 0;
+    for (struct quorum *q; (q = quorums_next(gs, &at)) != NULL;) {
+        struct node_part *part = part_of(gs, q->place);
+        if (metrics_read(&part->scrub_wrong) > 0 && q->scrub_epoch != q->row.epoch &&
+            quorum_scrub_fits(q))
+            set(&part->scrub_wanted, NODE_SCRUB_TRIES);
+    }
+}
+
 static void begin(struct groups *gs, uint32_t place)
 {
     struct node_part *part = part_of(gs, place);
@@ -119,6 +131,7 @@ void groups_scrub_turn(struct groups *gs)
     gs->scrub_look_us = now_us + LOOK_US;
     gs->scrub_more = false;
     ask_for_next(gs);
+    ask_after_moves(gs);
     if (choose(gs, true, &c))
         begin(gs, c.next);
 }

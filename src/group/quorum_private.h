@@ -82,8 +82,9 @@ struct quorum {
     struct quorum_ledger ledger;
     uint64_t step_us; /* since when the row may go to the stage `step`; 0: it may not */
     enum ring_stage step;
-    uint64_t first_ms; /* it is the first owner that is up since this wall time; 0: it is not */
-    uint64_t first_us; /* when quorum_set_first() last ran */
+    uint64_t scrub_epoch; /* of the row, when the last comparison began here */
+    uint64_t first_ms;    /* it is the first owner that is up since this wall time; 0: it is not */
+    uint64_t first_us;    /* when quorum_set_first() last ran */
 };
 
 /* `stamp` is an upper bound for all records in the first `freezes` frozen tables. */

@@ -31,6 +31,7 @@ void quorum_scrub_begin(struct quorum *q)
     struct groups *gs = q->of;
     gs->scrub_leads = replica_compare(q->replica);
     gs->scrub_group = q->place;
+    q->scrub_epoch = q->row.epoch;
     quorum_busy(q);
 }
 
@@ -64,12 +65,13 @@ static void log_found(const struct quorum *q, const struct replica_compared *c)
                   name_of(q, node), q->place, c->wrong_id, node, c->wrong, c->mended,
                   "nothing: what was lost there came from the others");
     if (c->unread > 0)
-        log_event(
-            LOG_ERROR, "scrub_unread",
-            "name=%s group=%" PRIu32 " replica=%" PRIu64 " node=%016" PRIx64 " replicas=%u do=%s",
-            name_of(q, unread), q->place, c->unread_id, unread, c->unread,
-            "rows there can't be read: check the disk of that node, have it LEAVE, and let it "
-            "join again with an empty data directory");
+        log_event(LOG_ERROR, "scrub_unread",
+                  "name=%s group=%" PRIu32 " replica=%" PRIu64 " node=%016" PRIx64
+                  " replicas=%u do=%s",
+                  name_of(q, unread), q->place, c->unread_id, unread, c->unread,
+                  "rows there can't be read: check the disk of that node. If torc status does not "
+                  "show that they heal, have it LEAVE, and let it "
+                  "join again with an empty data directory");
     if (c->unjudged > 0)
         log_event(LOG_ERROR, "scrub_unjudged", "group=%" PRIu32 " records=%" PRIu64 " do=%s",
                   q->place, c->unjudged,
