@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "cluster/cluster_look.h"
 #include "cluster/cluster_private.h"
+#include "group/group_copy.h"
 #include "group/group_heal.h"
 #include "group/quorums.h"
 #include "node/timing.h"
@@ -11,11 +12,12 @@
 #include "store/tier_damage.h"
 #include "wire/version.h"
 
-enum { DAMAGED = 2, SOUND = 3, BEHIND = 5 };
+enum { DAMAGED = 2, SOUND = 3, BEHIND = 5, OUTDATED = 6 };
 #define BODY_BYTES 11
 #define STEP_US    500000   /* between two messages, handovers or proposals for a partition */
 #define VALID_US   3000000  /* of a message */
-#define LEAD_US    30000000 /* between handovers, while all replicas may be damaged */
+#define LEAD_US    30000000 /* of each leader, while all replicas may be damaged */
+#define BLOCKED_US 3000000  /* the same for one that can't apply the next entry */
 #define LEAVE_US   10000000 /* until a move that has not begun is taken back */
 
 static bool is_recent(const struct shard *s, uint64_t us)
@@ -62,6 +64,14 @@ bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node)
     return at >= 0 && is_recent(s, DAMAGE_GET(s->node->parts[place].heal.unfit_us[at]));
 }
 
+/* An owner that only a damaged leader's snapshot could update has no usable copy either. */
+static void note_outdated(const struct shard *s, unsigned place, uint64_t node)
+{
+    int at = owner_at(s, place, node);
+    if (at >= 0)
+        DAMAGE_SET(s->node->parts[place].heal.damaged_us[at], s->now_us);
+}
+
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
 {
     const struct shard *s = c->shard;
@@ -79,6 +89,8 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
         (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
+    } else if (body.data[0] == OUTDATED && at >= 0) {
+        note_outdated(s, place, bytes_get_u64(body.data + 3));
     } else if (body.data[0] == SOUND) {
         DAMAGE_SET(heal->sound_node, from);
         DAMAGE_SET(heal->sound_epoch, bytes_get_u64(body.data + 3));
@@ -86,12 +98,13 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
     }
 }
 
-static void tell(const struct shard *s, uint8_t what, unsigned place, const struct ring_row *row)
+static void tell(const struct shard *s, uint8_t what, unsigned place, const struct ring_row *row,
+                 uint64_t detail)
 {
     uint8_t body[BODY_BYTES] = {what};
     struct raft_message m = {.code = MESSAGE_CLUSTER_SIZES, .group = s->node->partitions};
     bytes_put_u16(body + 1, (uint16_t)place);
-    bytes_put_u64(body + 3, row->epoch);
+    bytes_put_u64(body + 3, detail);
     m.cluster_sizes.body = slice_make(body, sizeof(body));
     for (unsigned i = 0; i < row->owners.count; i++)
         if (row->owners.list[i].node != s->view->self)
@@ -173,13 +186,22 @@ static void hand_over(struct cluster_shard *cs, struct group *g, const struct ri
 {
     const struct shard *s = cs->shard;
     struct node_heal *heal = &s->node->parts[group_id(g)].heal;
+    struct group_status status;
     bool any_whole = false;
     if (cluster_lead_away(cs, g, &row->owners, 0))
         return;
-    for (unsigned i = 0; i < row->owners.count; i++)
-        any_whole |= may_be_whole(s, g, row->owners.list[i].node);
-    if (!any_whole && s->now_us >= heal->lead_us && group_transfer(g, 0) == 0)
-        heal->lead_us = s->now_us + LEAD_US;
+    for (unsigned i = 0; i < row->owners.count; i++) {
+        const struct ring_replica *r = &row->owners.list[i];
+        if (group_needs_snapshot(g, r->id)) {
+            note_outdated(s, group_id(g), r->node);
+            tell(s, OUTDATED, group_id(g), row, r->node);
+        }
+        any_whole |= may_be_whole(s, g, r->node);
+    }
+    group_status(g, &status);
+    if (!any_whole && s->now_us >= heal->lead_us + (status.blocked ? BLOCKED_US : LEAD_US) &&
+        group_transfer(g, 0) == 0)
+        heal->lead_us = s->now_us;
 }
 
 /* The leader is the first choice, since it can lift move-rate-bytes. After a failure the next owner
@@ -216,11 +238,13 @@ static void step_damaged(struct cluster_shard *cs, unsigned place, const struct 
             groups_clear_vacant(gs, place);
         return;
     }
-    tell(s, DAMAGED, place, row);
+    tell(s, DAMAGED, place, row, row->epoch);
     if (cluster_view_quorum(s->view, place))
         step_quorum(cs, place, row);
     else if (g != NULL && group_leads(g))
         hand_over(cs, g, row);
+    else /* its turn as the leader has not begun */
+        s->node->parts[place].heal.lead_us = s->now_us;
 }
 
 /* Updates the partition's mark, and returns whether its current rows are damaged. */
@@ -267,9 +291,9 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     if (damaged && (g != NULL || !engine_installing(s->engine)))
         step_damaged(cs, place, &row);
     else if (lags)
-        tell(s, BEHIND, place, &row);
+        tell(s, BEHIND, place, &row, row.epoch);
     else if (!damaged && DAMAGE_GET(part->sound) == check && takes_part(s, place, &row))
-        tell(s, SOUND, place, &row);
+        tell(s, SOUND, place, &row, row.epoch);
 }
 
 void cluster_heal_look(struct cluster_shard *cs)

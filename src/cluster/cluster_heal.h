@@ -3,7 +3,8 @@
  *
  * A member of a Raft group hands over its leadership, and copies the rows of an owner that is not
  * known to be damaged (group/group_repair.h). The map does not change. It then says that it is
- * BEHIND, and still gets no leadership, until it has applied what came meanwhile.
+ * BEHIND, and still gets no leadership, until it has applied what came meanwhile. A damaged leader
+ * can't send a snapshot, so it calls an owner that needs one OUTDATED: that counts as damaged.
  *
  * A replica of a quorum keyspace may have the only copy of a write, so it moves:
  *
@@ -18,14 +19,15 @@
  * The messages are repeated. They are a MESSAGE_CLUSTER_SIZES of a format that older builds
  * ignore:
  *
- *   u8 2 DAMAGED, 3 SOUND, 5 BEHIND | u16 place | u64 epoch of its row; little endian */
+ *   u8 2 DAMAGED, 3 SOUND, 5 BEHIND | u16 place | u64 epoch of its row; little endian
+ *   u8 6 OUTDATED                   | u16 place | u64 the owner's node */
 #pragma once
 
 #include "cluster/cluster_inner.h"
 
 void cluster_heal_look(struct cluster_shard *cs); /* after the shard has looked at its replicas */
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body);
-/* Whether that other owner has lately said that its replica is damaged. */
+/* Whether that other owner was lately said to be damaged or outdated. */
 bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node);
 bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node); /* or behind */
 /* If some owner is unfit, hands the leadership to one that is not. Returns whether it did. */

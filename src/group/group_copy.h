@@ -22,6 +22,8 @@ struct group_copy {
 /* Returns false if this replica does not lead, or the follower is level or only a little behind.
  * The figures are at most half a second old. */
 bool group_copy(const struct group *g, uint64_t follower, struct group_copy *ret_copy);
+/* Whether this replica leads, and has begun a snapshot that the follower has not installed yet. */
+bool group_needs_snapshot(const struct group *g, uint64_t follower);
 /* Whether some follower catches up and makes progress. Another leader would start it again. */
 bool group_copies(const struct group *g);
 /* Whether a client's write has to wait, so that a follower can catch up. Ask again soon. */

@@ -345,10 +345,28 @@ static bool any_behind(const struct group *g, uint64_t index)
     return false;
 }
 
+static bool any_absent(const struct group *g)
+{
+    const struct raft_config *config = raft_config(g->raft);
+    const struct groups_cluster *of = g->of->options.of;
+    struct env *env = g->shard->env;
+    for (unsigned i = 0; i < config->count; i++) {
+        uint64_t node = config->members[i].node;
+        if (node != g->of->options.node &&
+            ((of != NULL && !of->there(g->shard, node)) ||
+             (env->ops->link != NULL && env->ops->link(env, node) == 0)))
+            return true;
+    }
+    return false;
+}
+
 uint64_t group_pins_look(struct group *g)
 {
     const struct raft_config *config = raft_config(g->raft);
     uint64_t flushed = group_engine_partition(g)->flushed_index, wanted = flushed;
+    if (!g->leads && flushed > g->log.state.base_index &&
+        (raft_leader(g->raft) == 0 || any_absent(g)))
+        wanted = keep_floor(g, flushed);
     bool needed = any_behind(g, flushed);
     for (unsigned i = 0; i < config->count && (needed || pins_of(g) != NULL); i++)
         if (config->members[i].id != g->log.state.replica)
@@ -431,6 +449,15 @@ bool group_copy(const struct group *g, uint64_t follower, struct group_copy *ret
             pin_paces(pin) && ps->delayed_us != 0 && g->shard->now_us < ps->delayed_us + REPORT_US;
         return true;
     }
+    return false;
+}
+
+bool group_needs_snapshot(const struct group *g, uint64_t follower)
+{
+    const struct group_pins *ps = pins_of(g);
+    for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++)
+        if (ps->list[i].follower == follower)
+            return ps->list[i].copy.attempt > 0 && ps->list[i].match < g->log.state.base_index;
     return false;
 }
 

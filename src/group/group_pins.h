@@ -4,7 +4,8 @@
  * log_keep_bytes comes from the node's pool. When the pool overflows, the group drops that, and
  * the follower later gets a snapshot. But a follower that makes progress **holds** its entries,
  * unless the disk is short. So does one that stalls while it catches up, for a minute and within
- * twice the pool.
+ * twice the pool. A follower may be the next leader, so it keeps log_keep_bytes while a member is
+ * absent or no leader is known.
  *
  * The writers. While followers catch up, the writes of their groups spend a budget of the pool's
  * size, and half of the entries that a follower takes are given back. Writers get the rate at which

@@ -412,7 +412,8 @@ void group_repair_upkeep(struct group *g)
         ask(x);
     if (x->phase != IDLE)
         tell_leader(x, REPAIR_REPORT);
-    else if (!x->blocked && g->applied >= backlog_end(g, x) && !groups_damaged(g->of, g->partition))
+    else if (!x->blocked && (g->applied >= backlog_end(g, x) || g->applied >= g->commit) &&
+             !groups_damaged(g->of, g->partition))
         group_repair_free(g);
 }
 
