@@ -21,6 +21,9 @@
 #include "store/engine_keyspaces.h"
 #include "store/engine_private.h"
 
+#define STEP_BYTES (8u << 20) /* of rows that a step reads, also within one partition */
+#define ROW_BYTES  128        /* what a row counts beside its own bytes */
+
 struct count_wait {
     struct list_node link;
     struct engine_count *count;
@@ -34,6 +37,8 @@ struct engine_recount {
     struct engine_tally since;       /* changes since the freeze */
     struct list_head counts;         /* those that asked before the freeze */
     struct tier_snapshot *snapshot;
+    struct tier_iter *it; /* in `partition`, if a step has ended there */
+    uint64_t step_bytes;
     struct work work;
     unsigned partition; /* the next to count */
     unsigned end;       /* of those in use when the tier was pinned */
@@ -281,20 +286,30 @@ uint64_t engine_keyspace_tree_bytes(struct engine *e, uint32_t keyspace)
 
 /* --- counting anew --- */
 
-static int count_rows(struct engine_recount *r, struct tier_iter *it)
+static void partition_end(struct engine_recount *r)
+{
+    r->engine->tier->ops->iter_close(r->it);
+    r->it = NULL;
+    r->partition += r->engine->options.shards;
+}
+
+static int count_rows(struct engine_recount *r)
 {
     const struct tier_ops *ops = r->engine->tier->ops;
-    for (;;) {
+    while (r->step_bytes < STEP_BYTES) {
         struct slice row, value;
         struct record record;
-        int st = ops->iter_next(it, &row, &value);
-        if (st == ST_NOTFOUND)
+        int st = ops->iter_next(r->it, &row, &value);
+        if (st == ST_NOTFOUND) {
+            partition_end(r);
             return 0;
+        }
         if (st == 0)
             st = record_decode(value, &record);
         if (st != 0)
             return st;
         r->rows++;
+        r->step_bytes += row.len + value.len + ROW_BYTES;
         if (unlikely(__atomic_load_n(&r->engine->stopping, __ATOMIC_RELAXED)))
             return ST_CLOSED;
         if (!record_live(&record, r->since.as_of_ms))
@@ -308,33 +323,33 @@ static int count_rows(struct engine_recount *r, struct tier_iter *it)
         if (record.expire_ms < r->expire_ms)
             r->expire_ms = record.expire_ms;
     }
+    return 0;
 }
 
-static int count_partition(struct engine_recount *r, uint16_t partition)
+static int partition_begin(struct engine_recount *r, uint16_t partition)
 {
     const struct tier_ops *ops = r->engine->tier->ops;
     const struct engine_part *part = engine_part(r->engine, partition);
     BUFFER_AUTO struct buffer start = {0}, end = {0};
-    struct tier_iter *it;
     row_key_encode(&start, partition, part->pub.generation, r->id, slice_make(NULL, 0));
     row_key_encode(&end, partition, part->pub.generation, r->id + 1, slice_make(NULL, 0));
-    int st = ops->iter(r->engine->tier, r->snapshot, buffer_slice(&start), buffer_slice(&end),
-                       r->flags, &it);
-    if (st != 0)
-        return st;
-    st = count_rows(r, it);
-    ops->iter_close(it);
-    return st;
+    return ops->iter(r->engine->tier, r->snapshot, buffer_slice(&start), buffer_slice(&end),
+                     r->flags, &r->it);
 }
 
-/* Whole partitions, until the rows of a step have been seen. */
+/* A home has all rows in one partition, and flushes must not wait until that is counted. */
 static void recount_run(struct work *work)
 {
     struct engine_recount *r = container_of(work, struct engine_recount, work);
-    const struct engine_options *o = &r->engine->options;
     uint64_t rows_end = r->rows + r->engine->count_step_rows;
-    for (; r->st == 0 && r->partition < r->end && r->rows < rows_end; r->partition += o->shards)
-        r->st = count_partition(r, (uint16_t)r->partition);
+    r->step_bytes = 0;
+    while (r->st == 0 && r->partition < r->end && r->rows < rows_end &&
+           r->step_bytes < STEP_BYTES) {
+        if (r->it == NULL)
+            r->st = partition_begin(r, (uint16_t)r->partition);
+        if (r->st == 0)
+            r->st = count_rows(r);
+    }
 }
 
 /* A count takes no more than a small part of the time. */
@@ -355,6 +370,8 @@ static void recount_finished(struct work *work)
         engine_submit(e, &r->work);
         return;
     }
+    if (r->it != NULL)
+        partition_end(r);
     e->tier->ops->snapshot_release(e->tier, r->snapshot);
     if (k != NULL) {
         k->recount = NULL;

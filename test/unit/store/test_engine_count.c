@@ -177,6 +177,35 @@ static void test_count_soon(void **state)
     finish(&f);
 }
 
+/* Other work gets its turn while one large partition is counted. */
+static void test_count_steps_within_partition(void **state)
+{
+    static const uint8_t value[1 << 20];
+    struct fixture f;
+    uint64_t keys, expiring;
+    unsigned rows = 0, steps = 0;
+    start(&f, false);
+    for (unsigned n = 0; rows < 30; n++) {
+        char name[16];
+        snprintf(name, sizeof(name), "%c%u", 'a' + n % 26, n);
+        if (key_in(SPACE, name).partition != 0)
+            continue;
+        put_value(&f, name, slice_make(value, sizeof(value)), 0);
+        flush(&f);
+        rows++;
+    }
+    restart(&f);
+    engine_count_soon(f.e, SPACE);
+    for (turn(&f); work_later_pending(&f.later) > 0; steps++) {
+        work_later_run(&f.later, 0);
+        work_later_finish(&f.later, 0);
+    }
+    assert_int_equal(engine_count_known(f.e, SPACE, &keys, &expiring), 0);
+    assert_int_equal(keys, rows);
+    assert_int_equal(steps, 4);
+    finish(&f);
+}
+
 static void test_count_stops(void **state)
 {
     struct fixture f;
@@ -457,6 +486,7 @@ int main(void)
         cmocka_unit_test(test_first_count_fills_the_cache),
         cmocka_unit_test(test_count_soon),
         cmocka_unit_test(test_tree_bytes),
+        cmocka_unit_test(test_count_steps_within_partition),
         cmocka_unit_test(test_count_stops),
         cmocka_unit_test(test_count_failure_is_told),
         cmocka_unit_test(test_counts_end_when_flushes_failed_for_good),
