@@ -198,7 +198,8 @@ void engine_install_feed(struct engine_install *x, struct slice data)
     CHECK(x->phase == FEED);
     x->busy = true;
     buffer_append_slice(&x->bytes, data);
-    x->work = (struct work){.run = feed_run, .done = feed_done, .klass = WORK_FLUSH};
+    /* Writers may wait for the copy, so its chunks don't queue behind background work. */
+    x->work = (struct work){.run = feed_run, .done = feed_done, .klass = WORK_READ};
     x->working = true;
     engine_submit(x->e, &x->work);
 }
