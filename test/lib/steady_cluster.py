@@ -23,6 +23,11 @@ ERRORS_SHOWN = 4  # kinds, for each step
 PACE = 1 / 3  # of what the cluster can take
 
 
+def clock(seconds):
+    """As in the nodes' logs."""
+    return time.strftime("%H:%M:%S", time.gmtime(seconds))
+
+
 class SteadyCluster(Cluster):
     """`step_s`: the longest that any wait may take."""
 
@@ -105,9 +110,10 @@ class SteadyCluster(Cluster):
             raise
         finally:
             took_s = time.monotonic() - begin
-            wait_s, who = max((max([client.waiting_s(), *client.waits[steps:]]), client.name) for client, steps in zip(self.clients, before))
-            print("     %s %-26s %6.1f s, %5.1f MB/s written, longest wait %5.2f s (%s)" % (
-                time.strftime("%H:%M:%S", time.gmtime()), name, took_s, (self.written_bytes() - written) / took_s / 1e6, wait_s, who))
+            (wait_s, ended), who = max((max([(client.waiting_s(), time.time()), *client.waits[steps:]]), client.name)
+                                       for client, steps in zip(self.clients, before))
+            print("     %s %-26s %6.1f s, %5.1f MB/s written, longest wait %5.2f s (%s, until %s)" % (
+                clock(time.time()), name, took_s, (self.written_bytes() - written) / took_s / 1e6, wait_s, who, clock(ended)))
             errors = [re.sub(r"\d+", "N", text) for client in self.clients for at, text in list(client.errors) if at > begin]
             for text, count in collections.Counter(errors).most_common(ERRORS_SHOWN):
                 print("%16d x %.120s" % (count, text))

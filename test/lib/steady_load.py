@@ -35,7 +35,8 @@ class Steady(Tally):
         self.began, self.ended = [], []  # time.monotonic() of each step
         self.failed = set()  # numbers of steps
         self.interval_s = self.due = 0
-        self.waits = []  # for each step that succeeded: seconds since the first attempt, with errors and new connections
+        # For each step that succeeded: the seconds since the first attempt, with errors and new connections, and time.time() at its end.
+        self.waits = []
         self.waiting_since = None
         self.written_bytes = 0
 
@@ -73,7 +74,7 @@ class Steady(Tally):
             self.ended.append(time.monotonic())
         if len(self.errors) == errors:
             self.failed.remove(number)
-            self.waits.append(self.waiting_s())
+            self.waits.append((self.waiting_s(), time.time()))
             self.waiting_since = None
         elif self.errors[-1][1].startswith("MOVED"):
             raise Closed  # the node has left the cluster
