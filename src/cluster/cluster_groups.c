@@ -123,16 +123,22 @@ static bool pulses(const struct shard *s, uint64_t node)
 }
 
 /* A member that was down at the switch has no fence, so an older build may have been started there.
- * The state has what the member knew before; gossip counts only if it is of the linked process. */
-static bool may_be_too_old(const struct shard *s, uint64_t node)
+ * The state has what the member knew before; gossip counts only if it is of the linked process.
+ *
+ * A partition may be ahead of the view. Every member knew a feature when it was switched on. So a
+ * process that knows less than the state says waits until the cluster log has accepted that. */
+static enum groups_fit fit(const struct shard *s, uint64_t node)
 {
     const struct cluster_state *state = state_of(s);
-    uint64_t needed = state != NULL ? cluster_state_features(state) & WIRE_FEATURES_FENCED : 0;
-    if (needed == 0)
-        return false;
-    const struct cluster_peer *peer = cluster_view_peer(s->view, node);
-    return peer == NULL || (needed & ~peer->features) != 0 ||
-           (s->env->ops->link_boot != NULL && s->env->ops->link_boot(s->env, node) != peer->boot);
+    const struct cluster_peer *peer = s->view != NULL ? cluster_view_peer(s->view, node) : NULL;
+    bool heard_of = peer != NULL && (s->env->ops->link_boot == NULL ||
+                                     s->env->ops->link_boot(s->env, node) == peer->boot);
+    uint64_t announced = heard_of ? peer->features : 0;
+    if (state != NULL && (cluster_state_features(state) & WIRE_FEATURES_FENCED & ~announced) != 0)
+        return GROUPS_FIT_NONE;
+    if (announced >> WIRE_FEATURE_LARGE & 1) /* the first switched one of the fenced features */
+        return GROUPS_FIT_ALL;
+    return knows(s, node, WIRE_FEATURE_LARGE) ? GROUPS_FIT_NONE : GROUPS_FIT_UNFENCED;
 }
 
 const struct groups_cluster cluster_of_groups = {
@@ -151,5 +157,5 @@ const struct groups_cluster cluster_of_groups = {
     .compares = compares,
     .knows_auto = knows_auto,
     .pulses = pulses,
-    .may_be_too_old = may_be_too_old,
+    .fit = fit,
 };

@@ -384,20 +384,27 @@ static int command_next(struct slice *data, struct slice *ret_command)
     return 0;
 }
 
-void group_mark_directory(struct group *g, struct slice entry)
+bool group_entry_fences(struct group *g, struct slice entry)
 {
     const struct group_machine *machine = group_machine(g);
     struct slice command;
     if (entry.len < GROUP_ENTRY_HEAD_BYTES)
-        return;
-    if (entry.data[0] > GROUP_ENTRY_FORMAT_FIRST)
-        shard_upgrade_directory(g->shard);
-    else if (likely(machine->is_newer != NULL))
-        return; /* what fences would be newer, too */
+        return false;
+    if (entry.data[0] <= GROUP_ENTRY_FORMAT_FIRST && likely(machine->is_newer != NULL))
+        return false; /* what fences would be newer, too */
     entry = slice_make(entry.data + GROUP_ENTRY_HEAD_BYTES, entry.len - GROUP_ENTRY_HEAD_BYTES);
     while (machine->fences != NULL && command_next(&entry, &command) == 0)
         if (unlikely(machine->fences(command)))
-            shard_fence_directory(g->shard);
+            return true;
+    return false;
+}
+
+void group_mark_directory(struct group *g, struct slice entry)
+{
+    if (entry.len >= GROUP_ENTRY_HEAD_BYTES && entry.data[0] > GROUP_ENTRY_FORMAT_FIRST)
+        shard_upgrade_directory(g->shard);
+    if (unlikely(group_entry_fences(g, entry)))
+        shard_fence_directory(g->shard);
 }
 
 /* Whether it is all well formed, and all rows are in memory: 0, ST_COLD (they are being fetched),

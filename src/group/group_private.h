@@ -408,6 +408,7 @@ void group_forget_below(struct group *g, uint64_t lsn);
 void group_flush_entry(struct group *g);         /* what is queued becomes an entry */
 bool group_barrier_waits(const struct group *g); /* for entries that are not applied yet */
 void group_proposed(struct group *g, uint64_t index);
+bool group_entry_fences(struct group *g, struct slice entry);
 /* Before the entry is logged, so that no build opens the log that would skip it. */
 void group_mark_directory(struct group *g, struct slice entry);
 void group_apply_ready(struct group *g);

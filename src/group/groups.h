@@ -15,6 +15,13 @@
 
 struct groups;
 
+/* Which Raft messages the build that runs on another node may get. */
+enum groups_fit {
+    GROUPS_FIT_ALL,
+    GROUPS_FIT_UNFENCED, /* all but entries that fence a directory (struct group_machine) */
+    GROUPS_FIT_NONE,
+};
+
 /* What groups ask of the cluster that their node is in, as far as this shard knows it. */
 struct groups_cluster {
     unsigned (*members)(const struct shard *s);             /* 0: not known */
@@ -38,8 +45,8 @@ struct groups_cluster {
     /* Its build knows the message timeout_auto (WIRE_FEATURE_AUTO_TRANSFER). */
     bool (*knows_auto)(const struct shard *s, uint64_t node);
     bool (*pulses)(const struct shard *s, uint64_t node); /* it knows WIRE_FEATURE_PULSE */
-    /* Its running build may lack one of WIRE_FEATURES_FENCED that is switched on. */
-    bool (*may_be_too_old)(const struct shard *s, uint64_t node);
+    /* Asked only on a fenced node. */
+    enum groups_fit (*fit)(const struct shard *s, uint64_t node);
 };
 
 struct groups_options {

@@ -95,12 +95,29 @@ bool groups_tell_behind(struct groups *gs, uint64_t node, const struct raft_mess
     return taken;
 }
 
+static bool has_fenced_entry(const struct groups *gs, const struct raft_message *message)
+{
+    struct group *g = groups_find(gs, message->group);
+    if (message->code != MESSAGE_APPEND || g == NULL)
+        return false;
+    struct message_entries entries = message->append.entries;
+    struct raft_entry entry;
+    for (uint64_t index = message->append.prev_index;
+         message_entries_next(&entries, ++index, &entry) == ST_OK;)
+        if (entry.type == RAFT_COMMAND && group_entry_fences(g, entry.data))
+            return true;
+    return false;
+}
+
 /* A build that would skip entries gets none, and no votes. It still gets the cluster's state, which
  * tells it to exit. */
 static bool is_withheld(const struct groups *gs, uint64_t node, const struct raft_message *message)
 {
-    return unlikely(node_fenced(gs->shard->node)) && message->code < MESSAGE_NODE_FIRST &&
-           gs->options.of != NULL && gs->options.of->may_be_too_old(gs->shard, node);
+    if (likely(!node_fenced(gs->shard->node)) || message->code >= MESSAGE_NODE_FIRST ||
+        gs->options.of == NULL)
+        return false;
+    enum groups_fit fit = gs->options.of->fit(gs->shard, node);
+    return fit == GROUPS_FIT_NONE || (fit == GROUPS_FIT_UNFENCED && has_fenced_entry(gs, message));
 }
 
 void groups_send(struct groups *gs, uint64_t node, const struct raft_message *message)
