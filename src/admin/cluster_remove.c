@@ -3,7 +3,9 @@
  * This is refused if other nodes are down, so that a partition or the cluster log would lose its
  * majority. Without FORCE it is also refused while the member is alive. When a process dies its
  * links close at once, but gossip needs some seconds to notice. So if there is no link, the command
- * waits for gossip's verdict. */
+ * waits for gossip's verdict.
+ *
+ * A member with the only whole copy of damaged rows is removed only while it is down, by FORCE. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -80,6 +82,23 @@ static bool may_lose(struct call *c, const struct cluster_view *view, uint64_t n
     return false;
 }
 
+/* Whether damaged replicas can do without `node`, or are given up. If not, replies with an error.
+ */
+static bool may_lose_copy(struct call *c, uint64_t node, bool force)
+{
+    struct cluster_facts f = cluster_look_risky(c);
+    uint64_t damaged = cluster_last_copy(f.node, f.now_us, node);
+    bool up = cluster_acks(&f, node);
+    if (damaged == 0 || (force && !up))
+        return true;
+    reply_error(c, "ERR node %s has the only whole copy of rows that are damaged on node %s: %s",
+                cluster_look_name(f.view, node), cluster_look_name(f.view, damaged),
+                up ? "wait until they have healed"
+                   : "start it again. If it is gone for good, FORCE removes it, and those rows "
+                     "need a backup");
+    return false;
+}
+
 /* --- waiting for gossip --- */
 
 static bool is_in_doubt(const struct call *c, uint64_t node)
@@ -106,7 +125,7 @@ static void decide(struct call *c, const struct cluster_command *command, uint64
 {
     char again[COMMAND_BYTES];
     const struct cluster_view *view = cluster_look(c);
-    if (view == NULL || !may_lose(c, view, node))
+    if (view == NULL || !may_lose(c, view, node) || !may_lose_copy(c, node, false))
         return;
     const char *name = cluster_look_name(view, node);
     command_text(view, command, again);
@@ -179,7 +198,8 @@ static void take_for_dead(struct call *c, const struct ring_member *m, int optio
     }
     if (!cluster_changeable(c))
         return;
-    if (m->state == RING_REMOVING || (force && may_lose(c, c->shard->view, m->id)))
+    if (m->state == RING_REMOVING ||
+        (force && may_lose(c, c->shard->view, m->id) && may_lose_copy(c, m->id, true)))
         cluster_change(c, command, NULL);
     else if (!force && is_in_doubt(c, m->id))
         wait(c, command, m->id);

@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "cluster/cluster_health.h"
 #include "cluster/cluster_homes.h"
 #include "cluster/cluster_inner.h"
 #include "cluster/cluster_libraries.h"
@@ -502,7 +503,8 @@ static uint64_t dead_next(struct cluster *c, struct buffer *out)
         const struct ring_member *m = ring_map_member(cluster_state_map(s), k->peer.node);
         uint64_t since_us = k->dead_us > c->led_us ? k->dead_us : c->led_us;
         if (m == NULL || m->state == RING_REMOVING || k->dead_us == 0 ||
-            now_us - since_us < after_us || refused_lately(c, k->peer.node))
+            now_us - since_us < after_us || refused_lately(c, k->peer.node) ||
+            cluster_last_copy(c->shard->node, now_us, m->id) != 0)
             continue;
         struct cluster_command command = {
             .code = CLUSTER_MARK,

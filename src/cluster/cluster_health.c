@@ -13,6 +13,7 @@
 #include "cluster/cluster_backups.h"
 #include "cluster/cluster_isolated.h"
 #include "cluster/cluster_look.h"
+#include "cluster/cluster_numbers.h"
 #include "cluster/cluster_outlook.h"
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
@@ -610,9 +611,49 @@ static void judge_damage(const struct cluster_facts *f, struct cluster_health *h
     add_reason(h, "degraded", "this node has a damaged file %s%s: reads of it fail", name, others);
 }
 
+/* Returns the highest WRITE among the keyspaces of a layer; 0 if they are strong. */
+static unsigned write_max(const struct cluster_state *state, unsigned layer)
+{
+    unsigned count, most = 0;
+    const struct cluster_keyspace *keyspaces = cluster_state_keyspaces(state, &count);
+    for (unsigned i = 0; i < count; i++) {
+        if (keyspaces[i].layer != layer)
+            continue;
+        struct cluster_numbers n = cluster_numbers(state, &keyspaces[i]);
+        most = n.replicas > 0 && n.write > most ? n.write : most;
+    }
+    return most;
+}
+
+static bool refuses_writes(const struct cluster_health *h, uint64_t node)
+{
+    for (unsigned i = 0; i < h->recovery.count; i++)
+        if (h->recovery.notes[i].kind == RECOVERY_NO_FLUSH && h->recovery.notes[i].node == node)
+            return true;
+    return false;
+}
+
+/* Whether failing flushes leave a quorum partition fewer replicas than a write needs. The shards of
+ * a node share its cold tier, so a note counts for all replicas of its node. */
+static bool is_refused(const struct cluster_facts *f, const struct cluster_health *h,
+                       unsigned place)
+{
+    const struct ring_row *row = cluster_view_row(f->view, place);
+    unsigned store = 0, refuse = 0;
+    if (row == NULL || !cluster_view_quorum(f->view, place) || !cluster_row_grows(f, place, row, 0))
+        return false; /* there are other reasons for a lack of live nodes or of disk space */
+    for (unsigned i = 0; i < row->owners.count; i++) {
+        uint64_t node = row->owners.list[i].node;
+        if (cluster_acks(f, node) && !cluster_disk_full(f, node))
+            *(refuses_writes(h, node) ? &refuse : &store) += 1;
+    }
+    return refuse > 0 &&
+           store < write_max(f->view->state, slot_place_layer(place, f->node->partitions));
+}
+
 /* A damaged file alone degrades only its own node. Writes that fail concern all nodes, and come
  * before all reasons that are no outage. */
-static void judge_stalls(struct cluster_health *h)
+static void judge_stalls(const struct cluster_facts *f, struct cluster_health *h)
 {
     bool log = false;
     uint64_t first = UINT64_MAX;
@@ -623,6 +664,13 @@ static void judge_stalls(struct cluster_health *h)
             continue;
         h->tally.stalled += (unsigned)n->partitions;
         first = n->first < first ? n->first : first;
+    }
+    for (unsigned place = 0; h->recovery.count > 0 && place < cluster_view_places(f->view);
+         place++) {
+        if (!is_refused(f, h, place))
+            continue;
+        h->tally.stalled++;
+        first = place < first ? place : first;
     }
     bool is_first = h->tally.stalled > 0 && strcmp(h->word, "down") != 0;
     unsigned others = h->reason_count - (h->reason_count == CLUSTER_REASONS_MAX);
@@ -698,7 +746,7 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     judge_damage(f, ret_health);
     judge_restore(f, ret_health);
     judge_etcd(f, ret_health);
-    judge_stalls(ret_health);
+    judge_stalls(f, ret_health);
     cluster_advise(f, links, ret_health);
 }
 

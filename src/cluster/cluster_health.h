@@ -87,14 +87,18 @@ struct cluster_risk {
     unsigned partitions, first;
     /* partitions with a majority but no leader now; place of the first */
     unsigned leaderless, unled;
-    bool log; /* the cluster log would have no majority */
+    bool log;       /* the cluster log would have no majority */
+    uint64_t heals; /* the member is up, and has the only whole copy for that node; 0: none */
 };
 
 static inline bool cluster_risk_none(const struct cluster_risk *r)
 {
-    return r->draining == 0 && r->partitions == 0 && r->leaderless == 0 && !r->log;
+    return r->draining == 0 && r->partitions == 0 && r->leaderless == 0 && !r->log && r->heals == 0;
 }
 
+/* Returns a node with damaged rows of which `node`, up or down, has the only whole copy within
+ * reach. Returns 0 if there is none. */
+uint64_t cluster_last_copy(const struct node *here, uint64_t now_us, uint64_t node);
 /* Fills in one risk per member, in the map's order. `f` comes from cluster_look_risky(). */
 void cluster_risks(const struct cluster_facts *f, struct cluster_risk *ret_risks);
 /* "without node n1, 256 partitions have no majority (first: partition 0 of keyspace 0)" */

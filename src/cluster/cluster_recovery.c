@@ -1,11 +1,13 @@
 /* Each shard reports to all members what its replicas know of recoveries (node/recovery_notes.h):
  * a leader its followers' copies and its stalled writes, and a damaged replica whether it can heal.
- * It does so once a second while it has notes, and once more when they end. */
+ * It does so once a second while it has notes, and once more when they end. A quorum replica has no
+ * leader, so it reports itself that it refuses writes. */
 #include "base/status.h"
 #include "cluster/cluster_heal.h"
 #include "cluster/cluster_health.h"
 #include "cluster/cluster_look.h"
 #include "group/group_copy.h"
+#include "group/quorums.h"
 #include "wire/version.h"
 
 #define TELL_US   1000000
@@ -43,6 +45,21 @@ static bool note_copies(const struct cluster_view *view, const struct group *g,
     return delays;
 }
 
+static bool is_stuck_full(const struct shard *s)
+{
+    return shard_pressure_status(s) != 0 && engine_flush_error(s->engine) != 0;
+}
+
+static void note_refusal(const struct shard *s, unsigned place, struct recovery_list *list)
+{
+    struct node_recovery *own = &s->node->parts[place].recovery;
+    struct recovery_note note = {
+        .kind = RECOVERY_NO_FLUSH, .node = s->view->self, .partitions = 1, .first = place};
+    own->stalls = is_stuck_full(s) ? own->stalls + 1 : 0;
+    if (own->stalls >= STALLED_REPORTS)
+        recovery_list_add(list, &note);
+}
+
 /* Whatever the cause, writes fail if the leader has entries or refuses them, and applies none. A
  * blocked follower counts too, since blocked replicas may pass the leadership around. */
 static void note_stall(const struct cluster_facts *f, const struct shard *s, const struct group *g,
@@ -52,8 +69,7 @@ static void note_stall(const struct cluster_facts *f, const struct shard *s, con
     struct node_recovery *own = &s->node->parts[place].recovery;
     struct group_status status;
     group_status(g, &status);
-    bool waits = status.raft.last_index > status.raft.applied || delays ||
-                 (shard_pressure_status(s) != 0 && engine_flush_error(s->engine) != 0);
+    bool waits = status.raft.last_index > status.raft.applied || delays || is_stuck_full(s);
     bool stalls =
         status.raft.applied == own->applied && (status.blocked || (group_leads(g) && waits));
     own->applied = status.raft.applied;
@@ -70,9 +86,9 @@ static void note_stall(const struct cluster_facts *f, const struct shard *s, con
 }
 
 /* Returns what becomes of the damaged replica here. Sets *ret_other to the node that it waits for,
- * if any. */
+ * if any, and *ret_only to the live owner with whole rows, if there is just one. */
 static enum recovery_kind outlook(const struct cluster_facts *f, const struct shard *s,
-                                  unsigned place, uint64_t *ret_other)
+                                  unsigned place, uint64_t *ret_other, uint64_t *ret_only)
 {
     uint64_t epoch, up = 0, down = 0, absent = 0, donor = 0;
     const struct ring_row *row = cluster_view_row(f->view, place);
@@ -87,6 +103,8 @@ static enum recovery_kind outlook(const struct cluster_facts *f, const struct sh
         absent = cluster_look_live(f->view, node) ? absent : node;
         if (node == f->view->self || m == NULL || cluster_heal_said(s, place, node))
             continue;
+        if (cluster_acks(f, node))
+            *ret_only = up == 0 ? node : 0;
         *(cluster_acks(f, node) ? &up : &down) = node;
         donor = up == node && (m->features >> WIRE_FEATURE_REPAIR & 1) != 0 ? node : donor;
     }
@@ -112,8 +130,12 @@ static void note_damage(const struct cluster_facts *f, const struct shard *s, un
                                  .partitions = 1,
                                  .first = place,
                                  .healed_ms = part->recovery.healed_ms};
+    struct recovery_note only = {
+        .kind = RECOVERY_ONE_COPY, .node = f->view->self, .partitions = 1, .first = place};
     if (part->heal.damaged)
-        note.kind = outlook(f, s, place, &note.other);
+        note.kind = outlook(f, s, place, &note.other, &only.other);
+    if (only.other != 0)
+        recovery_list_add(list, &only);
     if (part->heal.damaged || s->now_ms - note.healed_ms < HEALED_MS)
         recovery_list_add(list, &note);
 }
@@ -131,6 +153,9 @@ void cluster_recovery_look(struct cluster_shard *cs)
     const struct group *g;
     for (uint32_t at = 0; works && (g = groups_next(gs, &at)) != NULL;)
         note_stall(&f, s, g, note_copies(s->view, g, &list), &list);
+    const struct quorum *q;
+    for (uint32_t at = 0; works && (q = quorums_next(gs, &at)) != NULL;)
+        note_refusal(s, quorum_place(q), &list);
     for (unsigned place = 0; works && s->node->damage != NULL && place < s->node->places; place++)
         if (node_shard_index(s->node, (uint16_t)place) == s->id)
             note_damage(&f, s, place, &list);

@@ -23,6 +23,8 @@ static const struct {
     [RECOVERY_SNAPSHOT] = {"snapshot", "gets a snapshot of", ""},
     [RECOVERY_LOG] = {"log", "catches up with", ""},
     [RECOVERY_HEALED] = {"healed", "has healed damaged rows of", " in the last 10 minutes"},
+    [RECOVERY_NO_FLUSH] = {"no_flush", "refuses writes of", ": its flushes fail"},
+    [RECOVERY_ONE_COPY] = {"one_copy", "can heal", " only from node "},
 };
 
 const char *cluster_recovery_kind(const struct recovery_note *n)

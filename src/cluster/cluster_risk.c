@@ -50,6 +50,18 @@ static uint64_t draining_but(const struct cluster_facts *f, uint64_t node)
     return 0;
 }
 
+uint64_t cluster_last_copy(const struct node *here, uint64_t now_us, uint64_t node)
+{
+    RECOVERY_LIST_AUTO struct recovery_list list =
+        recovery_notes_list(here->recovery_notes, now_us);
+    for (unsigned i = 0; i < list.count; i++) {
+        const struct recovery_note *n = &list.notes[i];
+        if ((n->kind == RECOVERY_ONE_COPY || n->kind == RECOVERY_LAST_COPY) && n->other == node)
+            return n->node;
+    }
+    return 0;
+}
+
 void cluster_risks(const struct cluster_facts *f, struct cluster_risk *ret_risks)
 {
     unsigned count;
@@ -70,6 +82,8 @@ void cluster_risks(const struct cluster_facts *f, struct cluster_risk *ret_risks
         r->unled = all.unled;
         r->draining = draining_but(f, members[i].id);
         r->log = !cluster_log_acks(f, members[i].id);
+        if (cluster_acks(f, members[i].id))
+            r->heals = cluster_last_copy(f->node, f->now_us, members[i].id);
     }
 }
 
@@ -116,6 +130,11 @@ void cluster_risk_text(const struct cluster_facts *f, uint64_t node,
     else if (risk->log)
         snprintf(text, CLUSTER_REASON_BYTES, "without node %s the cluster log has no majority",
                  name);
+    else if (risk->heals != 0)
+        snprintf(text, CLUSTER_REASON_BYTES,
+                 "node %s has the only whole copy of rows that are damaged on node %s: wait until "
+                 "they have healed",
+                 name, cluster_look_name(view, risk->heals));
     else
         text[0] = '\0';
     const char *unlinked = name_unlinked(f, node);

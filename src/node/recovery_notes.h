@@ -1,5 +1,6 @@
 /* What the members' shards report about replicas that catch up or heal, and about partitions whose
- * writes stall. It is only for display, and is not stored. Any thread may call these functions.
+ * writes stall. It serves status and refusals, and is not stored. Any thread may call these
+ * functions.
  *
  * A report replaces all earlier notes of its shard. It is a MESSAGE_CLUSTER_SIZES of a format that
  * older builds ignore, little endian:
@@ -29,7 +30,9 @@ enum recovery_kind {
     RECOVERY_REPAIR,
     RECOVERY_SNAPSHOT,
     RECOVERY_LOG,
-    RECOVERY_HEALED, /* `node` has lately got rid of damaged rows */
+    RECOVERY_HEALED,   /* `node` has lately got rid of damaged rows */
+    RECOVERY_NO_FLUSH, /* quorum replicas of `node` refuse writes: its flushes fail */
+    RECOVERY_ONE_COPY, /* `node` has damaged rows, and `other` is the only live owner without */
     RECOVERY_KINDS
 };
 

@@ -255,6 +255,45 @@ static void test_majority_takes_no_entries(void **state)
     rig_end(&rig);
 }
 
+/* Fills the node's table with rows that it can't flush. */
+static void fail_flushes(unsigned i)
+{
+    static const uint8_t value[1 << 20];
+    tier_model_fail(process_tier_model(rig.sim.p[i]), TIER_MODEL_BULK, ST_NOSPACE, UINT32_MAX);
+    for (unsigned n = 0; shard_pressure_status(host(i)->shard) == 0; n++) {
+        char name[16];
+        struct key key = key_of(host(i)->node, node_keyspace(host(i)->node, 0), key_name(n, name));
+        shard_put(host(i)->shard, &key, slice_make(value, sizeof(value)), 0);
+        process_ready(rig.sim.p[i]);
+        rig_run(&rig, 1);
+    }
+    rig_run(&rig, 10000);
+}
+
+static void test_quorum_flushes_fail(void **state)
+{
+    for (uint8_t write = 2; write <= 3; write++) {
+        rig_start(&rig, 57);
+        for (unsigned i = 1; i <= 3; i++) {
+            rig.sim.founding[i] = (struct cluster_founding){.mode = RING_QUORUM, .write = write};
+            node_start(&rig, i, 3, true);
+        }
+        settle(&rig, 3, 20000);
+        for (unsigned i = 1; i <= 3; i++)
+            tell_each_second(i);
+        fail_flushes(3);
+        assert_int_equal(stalled_at(1), write == 3 ? partitions : 0);
+        fail_flushes(2);
+        for (unsigned i = 1; i <= 3; i++)
+            assert_int_equal(stalled_at(i), partitions);
+        for (unsigned i = 2; i <= 3; i++)
+            tier_model_fail(process_tier_model(rig.sim.p[i]), TIER_MODEL_BULK, 0, 0);
+        rig_run(&rig, 30000);
+        assert_int_equal(stalled_at(1), 0);
+        rig_end(&rig);
+    }
+}
+
 /* --- replicas that differ --- */
 
 /* Pretends that a scrub on node `i` has just found a difference. */
@@ -322,6 +361,7 @@ int main(void)
         cmocka_unit_test(test_late_told_by_who_died),
         cmocka_unit_test(test_late_under_an_earlier_version),
         cmocka_unit_test(test_majority_takes_no_entries),
+        cmocka_unit_test(test_quorum_flushes_fail),
         cmocka_unit_test(test_difference_found_by_who_died),
         cmocka_unit_test(test_difference_with_who_is_away),
     };

@@ -127,6 +127,24 @@ static void test_damaged_node_is_kept(void **state)
     expect_in("CLUSTER STATUS", "check this node's disk, and keep its data directory");
 }
 
+static void test_last_whole_copy_stays(void **state)
+{
+    static const char up[] = "node n3 has the only whole copy of rows that are damaged on node n2: "
+                             "wait until they have healed";
+    expect_in("CLUSTER SAFE-TO-STOP n3", "+OK");
+    TELL(N2, 0, RECOVERY_ONE_COPY, N2, N3, .partitions = 1);
+    expect_in("CLUSTER SAFE-TO-STOP n3", up);
+    expect_in("CLUSTER SAFE-TO-STOP n2", "+OK");
+    expect_in("CLUSTER REMOVE n3", up);
+    expect_in("CLUSTER REMOVE n3 FORCE", up);
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    TELL(N2, 0, RECOVERY_LAST_COPY, N2, N3, .partitions = 1);
+    expect_in("CLUSTER SAFE-TO-STOP n3", "+OK");
+    expect_in("CLUSTER REMOVE n3", "start it again. If it is gone for good, FORCE removes it");
+    expect_in("CLUSTER REMOVE n3 FORCE", "+OK");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -135,6 +153,7 @@ int main(void)
         THREE(test_only_failing_writes_degrade_others),
         THREE(test_remedies),
         THREE(test_damaged_node_is_kept),
+        THREE(test_last_whole_copy_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
