@@ -3,6 +3,7 @@
 #include "command/front_state.h"
 #include "route/reach.h"
 #include "route/txn_private.h"
+#include "sim/world/process_private.h"
 #include "support/skip.h"
 #include "txn_load.h"
 
@@ -323,8 +324,33 @@ static void test_watch_over_leaders(void **state)
     rig_end(&rig);
 }
 
+/* A round begins with 10 ms for messages. It ends once each node has synced all that it had written
+ * by then, which takes the sync that is under way and one more. */
+struct rounds {
+    unsigned begun, ms;
+    uint64_t syncs[NODES_MAX + 1]; /* the counts that end it */
+};
+
+static void rounds_run_ms(struct rounds *r)
+{
+    const unsigned messages_ms = 10;
+    bool waits = false;
+    r->begun += r->ms++ == messages_ms;
+    for (unsigned i = 1; i <= rig.count; i++) {
+        const struct process *p = rig.p[i];
+        if (r->ms <= messages_ms)
+            r->syncs[i] = p->stats.syncs + 2;
+        else if (!p->sync_active)
+            r->syncs[i] = 0;
+        waits |= p->stats.syncs < r->syncs[i];
+    }
+    r->ms = waits ? r->ms : 0;
+    rig_run(&rig, 1000);
+}
+
 /* Where a sync takes a second, a transaction holds its locks for longer than they are met
- * without asking whose they are: it is carried out at its first try. */
+ * without asking whose they are: it is carried out at its first try. Its three steps take a round
+ * of syncs each. A simulated sync has no longest time, so there is no bound in seconds. */
 static void test_slow_syncs(void **state)
 {
     static const char lines[] = "MULTI\r\nINCR a\r\nINCR b\r\nINCR c\r\nINCR d\r\nEXEC\r\n";
@@ -340,15 +366,20 @@ static void test_slow_syncs(void **state)
         client_expect(c, "CONFIG SET cluster-timeout 20s", "+OK\r\n");
         client_expect(other, "CONFIG SET cluster-timeout 20s", "+OK\r\n");
         uint64_t begun_us = world_now_us(rig.world);
+        struct rounds taken = {0};
         buffer_clear(&c->out);
         client_send(c, lines, sizeof(lines) - 1);
-        rig_run(&rig, 20000);
+        for (unsigned ms = 0; ms < 20; ms++)
+            rounds_run_ms(&taken);
         client_send(other, "INCR d\r\n", 8); /* meets the lock, and waits */
         for (unsigned n = 0; n < 20000 && c->out.len < sizeof(done); n++) {
             list_foreach (node, &host_of(&rig, i % 4 + 1)->front->reach->txns)
                 assert_int_equal(list_entry(node, struct txn, link)->tries, 0);
-            rig_run(&rig, 1000);
+            rounds_run_ms(&taken);
         }
+        /* Node 4 has no replica, so its first request guesses the leaders. It repeats a lock that
+         * went astray only once the other locks of that message are answered. */
+        assert_in_range(taken.begun, 1, i == 3 ? 4 : 3);
         uint64_t took_us = world_now_us(rig.world) - begun_us;
         all_us += took_us;
         longest_us = took_us > longest_us ? took_us : longest_us;
@@ -360,7 +391,7 @@ static void test_slow_syncs(void **state)
     }
     print_message("%" PRIu64 " ms on average, %" PRIu64 " at most\n", all_us / 8000,
                   longest_us / 1000);
-    assert_true(all_us / 8 > 2000000 && longest_us < 8000000);
+    assert_true(all_us / 8 > 2000000);
     assert_true(rig_clean(&rig, false));
     rig_end(&rig);
 }
