@@ -60,6 +60,8 @@ static enum table_verdict on_table_row(void *ctx, const struct key *key,
                                        const struct record *record, bool clean)
 {
     struct rows *r = ctx;
+    if (record_is_header(record)) /* the tier has the whole record */
+        return TABLE_KEEP;
     if (key->partition == r->of.place && key->keyspace % ROW_KEYSPACE_NODES == r->of.incarnation)
         rows_put(key->keyspace == r->of.incarnation ? r->keys : r->nodes, key->bytes, record);
     return TABLE_KEEP;

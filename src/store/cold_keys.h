@@ -1,6 +1,6 @@
 /* The keys that a command needed but that were not in memory. They are fetched together before the
  * command is retried. The list copies its keys and has no duplicates. A zeroed struct is an empty
- * list. */
+ * list. A key is listed as header_only until it is added without that mark. */
 #pragma once
 
 #include <stdbool.h>

@@ -48,6 +48,8 @@ void engine_prefetch_record(struct engine *e, uint64_t hash)
 
 void engine_fill(struct engine *e, const struct key *key, const struct record *record)
 {
+    if (record != NULL && record_is_header(record))
+        hash_filter_add(&e->cold_keys, key->hash);
     if (table_fill_read(e->table, key, record) && record != NULL)
         engine_filled(e, key, record);
 }
@@ -116,6 +118,8 @@ static int get_cold(struct engine *e, const struct key *key)
         return ST_COLD;
     }
     e->counted.tier_reads_inline++;
+    if (key->header_only)
+        engine_cut_to_header(&record);
     engine_fill(e, key, &record);
     return 0;
 }

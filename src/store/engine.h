@@ -12,6 +12,8 @@
  * - What engine_get() returned stays valid until the next put to that key or the next
  * engine_turn(). Nothing is evicted between two engine_turn()s: keys made resident stay so for the
  * whole turn.
+ * - A read or fetch with key.header_only keeps only the header of a long string in memory. To every
+ * other read that key is still cold.
  * - A put to a key cancels the cache fill of every fetch of that key that was begun before it.
  * - A frozen generation leaves the table only after its bulk is visible in the tier.
  * - Records of an index <= engine_partition(p)->flushed_index are in the tier. */

@@ -1,7 +1,10 @@
 /* Fetches: a key is read from the tier on another thread and becomes resident.
  *
  * A fetch is in e->fetches while it may fill. A put to its key takes it out: what it reads may be
- * older than the put, so it does not fill. A later fetch of the same key is a new one. */
+ * older than the put, so it does not fill. A later fetch of the same key is a new one.
+ *
+ * A fetch for a header frees a long string on the read thread. If a reader of the value has joined
+ * it meanwhile, the row is read again. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -18,11 +21,13 @@ struct fetch {
     struct engine *engine;
     struct list_node link; /* in fetches_waiting until handed over */
     struct list_head waits;
-    struct buffer row;   /* its row key in the tier; from ROW_KEY_PREFIX_BYTES on the key */
-    struct buffer value; /* what was found */
-    struct key key;      /* bytes are in `row` */
-    bool cancelled;      /* not in e->fetches any more: must not fill */
-    bool ahead;          /* begun by engine_fetch_ahead() */
+    struct buffer row;    /* its row key in the tier; from ROW_KEY_PREFIX_BYTES on the key */
+    struct buffer value;  /* what was found */
+    struct record record; /* `value` decoded, or its header */
+    struct key key;       /* bytes are in `row`; header_only if it is so for all waiters */
+    bool for_header;      /* key.header_only of the first waiter, for the read thread */
+    bool cancelled;       /* not in e->fetches any more: must not fill */
+    bool ahead;           /* begun by engine_fetch_ahead() */
     bool is_long;
     int st;
 };
@@ -71,6 +76,10 @@ static void fetch_run(struct work *work)
     if (f->is_long) /* presumably; reading it would only delay the pipeline */
         return;
     f->st = tier->ops->get(tier, buffer_slice(&f->row), false, &f->value);
+    if (f->st == 0)
+        f->st = record_decode(buffer_slice(&f->value), &f->record);
+    if (f->st == 0 && f->for_header && engine_cut_to_header(&f->record))
+        buffer_free(&f->value);
     f->is_long = f->value.len > LONG_ROW_BYTES;
     if (f->is_long)
         __atomic_store_n(&f->engine->met_long_row, true, __ATOMIC_RELAXED);
@@ -81,7 +90,6 @@ static void fetch_run(struct work *work)
 static void fetch_fill(struct fetch *f)
 {
     struct engine *e = f->engine;
-    struct record record;
     if (f->cancelled && !(e->flaws & ENGINE_FLAW_FILL_UNCHECKED)) {
         e->counted.fills_cancelled++;
         f->st = 0;
@@ -92,11 +100,11 @@ static void fetch_fill(struct fetch *f)
         f->st = 0;
         return;
     }
-    if (f->st == 0)
-        f->st = record_decode(buffer_slice(&f->value), &record);
     if (f->st != 0)
         return;
-    engine_fill(e, &f->key, &record);
+    engine_fill(e, &f->key, &f->record);
+    if (record_is_header(&f->record) && !f->key.header_only)
+        engine_fetches_cancel(e, &f->key); /* so that fetch_again() reads the value */
 }
 
 /* A fetch overtaken by a put normally finds its key resident; if it was flushed and evicted since,
@@ -158,6 +166,7 @@ static void fetch(struct engine *e, const struct key *key, struct engine_wait *w
         f->work = (struct work){.run = fetch_run, .done = fetch_finished, .klass = WORK_READ};
         f->engine = e;
         f->ahead = ahead;
+        f->for_header = key->header_only;
         list_init(&f->waits);
         list_node_init(&f->link);
         row_key_encode(&f->row, key->partition, engine_part(e, key->partition)->pub.generation,
@@ -168,6 +177,7 @@ static void fetch(struct engine *e, const struct key *key, struct engine_wait *w
         e->fetches_open++;
         list_push_back(&e->fetches_waiting, &f->link);
     }
+    f->key.header_only &= key->header_only;
     list_push_back(&f->waits, &wait->link);
     hand_over(e);
 }

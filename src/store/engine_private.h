@@ -46,6 +46,7 @@
 #define ENGINE_COUNT_PAUSE_TIMES  20
 #define ENGINE_COUNT_NODES_MS     600000 /* added to that pause for tree nodes */
 #define ENGINE_FETCHES_MAX        128    /* reads handed over at once; others wait their turn */
+#define ENGINE_HEADER_FROM_BYTES  1024   /* a shorter string is cached whole for any read */
 #define ENGINE_OLD_BASES_MAX      65536  /* of all shards, between two freezes */
 #define ENGINE_FLUSH_WAIT_MS      60000  /* at most, for what was frozen for images only */
 #define ENGINE_RETRY_MS_MIN       100
@@ -219,9 +220,9 @@ struct engine {
     unsigned filters_count;
     uint64_t filters_bytes, filtered_after; /* later generations have one, if they need it */
 
-    /* A key that the tier has is in the table, in this filter, or among the unread rows of its
-     * partition. Any other key is absent. Dropped keyspaces aside, a key is added here when it is
-     * evicted, installed, or left out by the warm-up. */
+    /* A key that the tier has is whole in the table, in this filter, or among the unread rows of
+     * its partition. Any other key is absent. Dropped keyspaces aside, a key is added here when it
+     * is evicted, installed, left out by the warm-up, or cached as a header. */
     struct hash_filter cold_keys;
 
     /* fetches */
@@ -302,6 +303,15 @@ static inline bool engine_tiered(const struct engine *e, const struct engine_par
 {
     return part->tier_rows && (keyspace <= e->halves[engine_half_of(keyspace)].tiered ||
                                keyspace >= ROW_KEYSPACE_OWN_FIRST);
+}
+
+/* Makes a header of a long string from the tier. Returns false if the record must stay whole. */
+static inline bool engine_cut_to_header(struct record *record)
+{
+    if ((record->flags & ~RECORD_EXPIRES) != 0 || record->value.len < ENGINE_HEADER_FROM_BYTES)
+        return false;
+    record->value.data = NULL;
+    return true;
 }
 
 void engine_submit(struct engine *e, struct work *work);

@@ -5,7 +5,11 @@
  *   hash      = XXH3(key, seed mixed from the keyspace): the table's hash, key_hash()
  *
  * `keyspace` is the id of a keyspace's incarnation: FLUSHDB takes a new id, ids are never reused.
- * A plain value; the bytes are borrowed. Filled by ring/slot.h's key_make_in(). */
+ * A plain value; the bytes are borrowed. Filled by ring/slot.h's key_make_in().
+ *
+ * A read with `header_only` needs a string's flags, stamp, expiry and length, but not its bytes. It
+ * may get a record whose value has a length and no data (record_is_header()). No other read does.
+ * The mark is set on a copy of the key, for one read or fetch. */
 #pragma once
 
 #include "base/hash.h"
@@ -19,7 +23,15 @@ struct key {
     uint64_t hash;
     uint32_t keyspace;
     uint16_t partition;
+    bool header_only;
 };
+
+static inline struct key key_for_header(const struct key *key)
+{
+    struct key copy = *key;
+    copy.header_only = true;
+    return copy;
+}
 
 static inline uint64_t key_hash(uint64_t hash_seed, uint32_t keyspace, struct slice bytes)
 {

@@ -124,6 +124,7 @@ static struct row *row_add(struct overlay *o, const struct key *key)
     }
     struct row *row = &o->rows[o->count++];
     *row = (struct row){.key = *key};
+    row->key.header_only = false;
     row->key.bytes.data = mem_dup(key->bytes.data, key->bytes.len);
     if (o->index != NULL && o->count <= (o->index_mask + 1) / 2) {
         index_add(o, o->count - 1);

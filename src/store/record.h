@@ -67,6 +67,12 @@ static inline bool record_typed(const struct record *r)
     return (r->flags & RECORD_TYPED) != 0;
 }
 
+/* Whether the value's bytes were left on disk: see key.header_only. Such a record is never put. */
+static inline bool record_is_header(const struct record *r)
+{
+    return r->value.data == NULL && r->value.len > 0;
+}
+
 /* 0 for a string, else the first byte of the head; UINT8_MAX if a damaged one has no other. */
 static inline uint8_t record_type(const struct record *r)
 {

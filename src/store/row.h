@@ -8,6 +8,10 @@
  * chunk of its own. Actors are numbered per table; one that finds no number, or a counter of more
  * than 48 bits, is written out (ROW_WIDE).
  *
+ * A header row stands for a string whose bytes are in the tier only. It has ROW_ABSENT, so code
+ * that skips absent markers skips it too, and the string's value length, but it ends before the
+ * value. Only the cache has such rows, so none is ever flushed.
+ *
  * Once a row is frozen, all of it is constant but `meta`, which only the table's owner reads and
  * writes: so another thread may read the rest. */
 #pragma once
@@ -18,7 +22,7 @@
 
 enum row_flags { /* beside the record's own flags */
                  ROW_WIDE = 8,
-                 ROW_ABSENT = 16,  /* no record: the tier has none either */
+                 ROW_ABSENT = 16,  /* no record in the tier either; with a value length: a header */
                  ROW_KEY_MAX = 32, /* the key has KEY_BYTES_MAX bytes, which key_len can't say */
                  ROW_DEAD =
                      64, /* replaced or removed before it was frozen, or after it was flushed */
@@ -59,6 +63,16 @@ static inline struct slice row_key(const struct row *r)
 static inline bool row_dead(const struct row *r)
 {
     return (r->flags & ROW_DEAD) || (r->meta & ROW_HIDDEN);
+}
+
+static inline bool row_is_marker(const struct row *r)
+{
+    return (r->flags & ROW_ABSENT) && r->value_len == 0;
+}
+
+static inline bool row_is_header(const struct row *r)
+{
+    return (r->flags & ROW_ABSENT) && r->value_len > 0;
 }
 
 /* The partition counts: a node that joined a cluster may still have tombstones from before, under a

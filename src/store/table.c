@@ -90,13 +90,18 @@ static void row_used(struct row *r)
         r->meta++;
 }
 
+static inline bool row_answers(const struct row *r, const struct key *key)
+{
+    return r != NULL && (likely(!row_is_header(r)) || key->header_only);
+}
+
 int table_find(struct table *t, const struct key *key, struct record *ret_record)
 {
     struct row *r = index_find(&t->index, key).row;
-    if (r == NULL)
+    if (!row_answers(r, key))
         return ST_COLD;
     row_used(r);
-    if (unlikely(r->flags & ROW_ABSENT))
+    if (unlikely(row_is_marker(r)))
         return ST_NOTFOUND;
     row_view(t, r, ret_record);
     return 0;
@@ -105,7 +110,7 @@ int table_find(struct table *t, const struct key *key, struct record *ret_record
 int table_read(struct table *t, const struct key *key, struct record *ret_record)
 {
     struct row *r = index_find(&t->index, key).row;
-    if (r == NULL)
+    if (!row_answers(r, key))
         return ST_COLD;
     row_used(r);
     if (unlikely(r->meta & ROW_CAME)) {
@@ -114,7 +119,7 @@ int table_read(struct table *t, const struct key *key, struct record *ret_record
     } else {
         t->counted.hits++;
     }
-    if (unlikely(r->flags & ROW_ABSENT))
+    if (unlikely(row_is_marker(r)))
         return ST_NOTFOUND;
     row_view(t, r, ret_record);
     return 0;
@@ -149,7 +154,7 @@ static struct table_before row_before(const struct row *r)
 {
     if (r == NULL)
         return (struct table_before){.known = TABLE_UNKNOWN};
-    if (r->flags & (ROW_ABSENT | RECORD_TOMBSTONE))
+    if ((r->flags & (ROW_ABSENT | RECORD_TOMBSTONE)) && !row_is_header(r))
         return (struct table_before){.known = TABLE_DEAD};
     return (struct table_before){
         .known = TABLE_LIVE,
@@ -226,30 +231,54 @@ void table_put(struct table *t, const struct key *key, const struct record *reco
     row_retire(t, old);
 }
 
-static struct row *fill(struct table *t, const struct key *key, const struct record *record)
+/* A new row in the cache, which is not in the index yet. */
+static struct row *row_cache(struct table *t, const struct key *key, const struct record *record)
 {
-    if (index_find(&t->index, key).row != NULL)
-        return NULL;
     struct generation *queue = cache_ghost_take(t, key->hash) ? &t->main : &t->small;
-    struct row *r = row_append(t, queue, row_need(t, key, record));
-    row_write(t, r, key, record);
+    struct record bare;
+    const struct record *stored = record;
+    if (record != NULL && record_is_header(record)) {
+        bare = *record;
+        bare.value.len = 0;
+        stored = &bare;
+    }
+    struct row *r = row_append(t, queue, row_need(t, key, stored));
+    row_write(t, r, key, stored);
+    if (stored != record) {
+        r->flags |= ROW_ABSENT;
+        r->value_len = (uint32_t)record->value.len;
+    }
+    return r;
+}
+
+static bool fill(struct table *t, const struct key *key, const struct record *record, uint8_t meta)
+{
+    struct place place = index_find(&t->index, key);
+    struct row *old = place.row;
+    if (old != NULL && (!row_is_header(old) || (record != NULL && record_is_header(record))))
+        return false;
+    struct row *r = row_cache(t, key, record);
+    if (old != NULL) {
+        r->meta = old->meta | meta;
+        index_replace(&place, r);
+        row_retire(t, old);
+        return false;
+    }
+    r->meta = meta;
     if (record != NULL && (record->flags & RECORD_EXPIRES) && record->expire_ms <= t->expire_now_ms)
         r->meta |= ROW_TOLD;
     index_insert(&t->index, key->hash, r);
-    return r;
+    return true;
 }
 
 bool table_fill(struct table *t, const struct key *key, const struct record *record)
 {
-    return fill(t, key, record) != NULL;
+    return fill(t, key, record, 0);
 }
 
 bool table_fill_read(struct table *t, const struct key *key, const struct record *record)
 {
-    struct row *r = fill(t, key, record);
-    if (r != NULL)
-        r->meta |= ROW_CAME;
-    return r != NULL;
+    return fill(t, key, record, ROW_CAME);
 }
 
 void table_forget(struct table *t, uint64_t hash, struct place *p)

@@ -7,6 +7,7 @@
  *
  * A put of a key that is frozen or clean appends to the active generation and hides the older one.
  * Tombstones are records. A clean "absent" marker says that the tier has no row for the key.
+ * A clean header (record_is_header()) is found only with key.header_only. Walks and expiry show it.
  *
  * Guarantees
  * - Operations on one key are O(1) without spikes: the index grows by two buckets an operation.
@@ -97,7 +98,8 @@ typedef void table_leaves(void *ctx, const struct key *key);
 void table_watch_expiring(struct table *t, table_leaves *leaves, void *ctx); /* NULL: nobody */
 
 /* Caches what the tier holds: a record, or NULL for nothing. False, and nothing done, when the key
- * is known. One that had expired by the last table_expire() counts as reported. */
+ * is known; but a whole record does replace its header. One that had expired by the last
+ * table_expire() counts as reported. */
 bool table_fill(struct table *t, const struct key *key, const struct record *record);
 /* The same for a read that waits for it. */
 bool table_fill_read(struct table *t, const struct key *key, const struct record *record);

@@ -482,7 +482,7 @@ void row_view(const struct table *t, const struct row *r, struct record *ret_rec
         .actor = t->actors[r->dot >> ROW_COUNTER_BITS],
         .counter = r->dot & ((1ull << ROW_COUNTER_BITS) - 1),
     };
-    if (unlikely(r->flags & (RECORD_EXPIRES | ROW_WIDE | RECORD_VERSIONED))) {
+    if (unlikely(r->flags & (RECORD_EXPIRES | ROW_WIDE | RECORD_VERSIONED | ROW_ABSENT))) {
         if (r->flags & RECORD_EXPIRES) {
             v.expire_ms = bytes_get_u64(p);
             p += ROW_EXPIRES_BYTES;
@@ -496,6 +496,8 @@ void row_view(const struct table *t, const struct row *r, struct record *ret_rec
             v.versions = slice_make(p + ROW_VERSIONS_BYTES, bytes_get_u32(p));
             p += ROW_VERSIONS_BYTES + v.versions.len;
         }
+        if (r->flags & ROW_ABSENT)
+            p = NULL;
     }
     v.value = slice_make(p, r->value_len);
     *ret_record = v;

@@ -149,7 +149,7 @@ bool table_walk(struct table *t, uint64_t *cursor, unsigned rows, table_judge *j
         for (unsigned i = 0; i < count; i++)
             __builtin_prefetch(found[i]);
         for (unsigned i = 0; i < count; i++, budget--)
-            if (!(found[i]->flags & ROW_ABSENT))
+            if (!row_is_marker(found[i]))
                 row_show(t, found[i], judge, ctx);
     }
     return *cursor < t->index.buckets;
