@@ -183,6 +183,12 @@ int call_read_string(struct call *c, const struct key *key, struct record *ret_r
     return ST_INVALID;
 }
 
+int call_read_header(struct call *c, const struct key *key, struct record *ret_record)
+{
+    const struct key header = key_for_header(key);
+    return read_counted(c, &header, ret_record);
+}
+
 struct call_counts call_counts(const struct call *c)
 {
     return (struct call_counts){metrics_of(c)->keyspace_hits, metrics_of(c)->keyspace_misses};
@@ -229,9 +235,9 @@ bool call_resident(struct call *c)
 {
     bool all = true;
     for (int i = 0; i < c->key_count; i++) {
-        const struct key *key = &c->keys[i].key;
-        if (unlikely(look(c, key) == ST_COLD))
-            all = cold(c, key) == 0;
+        const struct key key = call_key_needed(c, &c->keys[i].key);
+        if (unlikely(look(c, &key) == ST_COLD))
+            all = cold(c, &key) == 0;
     }
     return all;
 }
@@ -272,8 +278,9 @@ static bool is_new(struct call *c, const struct key *key)
     struct record record;
     if (!(c->notices->classes & EVENTS_NEW))
         return false;
-    return (c->place != NULL ? c->place->ops->read(c, key, &record)
-                             : shard_read(c->shard, key, &record)) == ST_NOTFOUND;
+    const struct key header = key_for_header(key);
+    return (c->place != NULL ? c->place->ops->read(c, &header, &record)
+                             : shard_read(c->shard, &header, &record)) == ST_NOTFOUND;
 }
 
 void call_write(struct call *c, const struct key *key, const struct record *record,

@@ -153,6 +153,13 @@ static inline bool call_holds(const struct call *c, unsigned shard)
 int call_read(struct call *c, const struct key *key, struct record *ret_record);
 /* The same for a command that takes only strings. ST_INVALID: WRONGTYPE is replied. */
 int call_read_string(struct call *c, const struct key *key, struct record *ret_record);
+/* As call_read(), but of a string's value only the length may be used. */
+int call_read_header(struct call *c, const struct key *key, struct record *ret_record);
+/* One of the command's keys, marked header_only if that is all that the command reads. */
+static inline struct key call_key_needed(const struct call *c, const struct key *key)
+{
+    return command_reads_headers(c->command, c->argv, c->argc) ? key_for_header(key) : *key;
+}
 /* Whether the handler returns after a read with this status. */
 static inline bool call_ends(int st)
 {

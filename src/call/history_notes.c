@@ -49,7 +49,8 @@ void history_note(struct shard *s, struct group_apply *apply, const struct histo
     struct record old;
     if (overlay_get(n->keys, key, &old))
         return;
-    int st = history_get(&w, key, &old); /* an unreadable key counts as existing */
+    const struct key header = key_for_header(key);
+    int st = history_get(&w, &header, &old); /* an unreadable key counts as existing */
     const struct record note = {.actor = h->id,
                                 .counter = h->seconds,
                                 .expire_ms = st == 0 ? record_expiry(&old) : 0,
@@ -127,7 +128,8 @@ bool history_resident(struct call *c, const struct key *key)
     if (h.id == 0 || c->cold == NULL)
         return true;
     uint8_t name[HISTORY_NAME_BYTES];
-    const struct key rows[] = {*key, history_head_key(c->shard, h.id, key->partition, name)};
+    const struct key rows[] = {call_key_needed(c, key),
+                               history_head_key(c->shard, h.id, key->partition, name)};
     struct engine *e = node_shard(c->node, node_shard_index(c->node, key->partition))->engine;
     bool resident = true;
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {

@@ -84,7 +84,9 @@ bool read_ahead(struct read_ahead *a, const struct call *next)
     if (may_run_dry(next))
         run_dry(a, *next);
     else if (!(next->command->flags & CMD_BLIND))
-        for (int i = 0; i < next->key_count; i++)
-            look(a, &next->keys[i].key, &record);
+        for (int i = 0; i < next->key_count; i++) {
+            const struct key key = call_key_needed(next, &next->keys[i].key);
+            look(a, &key, &record);
+        }
     return ++a->commands < LATER_MAX && a->looks < LOOKS_MAX;
 }

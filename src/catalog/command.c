@@ -317,6 +317,36 @@ bool command_set_compares(const struct slice *argv, int argc)
     return false;
 }
 
+bool command_reads_headers(const struct command *cmd, const struct slice *argv, int argc)
+{
+    switch (cmd->does) {
+    case DO_set:
+        for (int i = 3; i < argc; i++)
+            if (slice_is_word(argv[i], "get") || slice_is_word(argv[i], "ifeq"))
+                return false;
+        return true;
+    case DO_setnx:
+    case DO_setex:
+    case DO_psetex:
+    case DO_mset:
+    case DO_msetnx:
+    case DO_msetex:
+    case DO_strlen:
+    case DO_del:
+    case DO_exists:
+    case DO_touch:
+    case DO_type:
+    case DO_ttl:
+    case DO_pttl:
+    case DO_expiretime:
+    case DO_pexpiretime:
+    case DO_watch:
+        return true;
+    default:
+        return false;
+    }
+}
+
 const char *command_group_name(enum command_group group)
 {
     static const char *const names[] = {

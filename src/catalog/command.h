@@ -183,6 +183,10 @@ bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, 
 /* Whether a SET has the option IFEQ. */
 bool command_set_compares(const struct slice *argv, int argc);
 
+/* Whether the command needs only the headers of the strings at its keys (store/key.h). Its handler
+ * must then read them with call_read_header(): replicas fetch no more before they run it. */
+bool command_reads_headers(const struct command *cmd, const struct slice *argv, int argc);
+
 /* false: a value lacks its key, or a key its value, as in MSET a b c. What stands in the place of a
  * key may then be a value, and is not to be logged. */
 static inline bool command_keys_sure(const struct command *cmd, int argc)

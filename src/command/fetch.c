@@ -123,10 +123,12 @@ void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *own
     f->keys = mem_zalloc(((size_t)c->key_count + found) * sizeof(*f->keys));
     f->bytes = mem_alloc(bytes);
     *ret_fetch = f; /* done may run before this returns */
-    for (int i = 0; i < c->key_count; i++)
-        if (!cold_keys_has(c->cold, &c->keys[i].key))
-            key_add(f, &c->keys[i].key, &at);
     struct key key;
+    for (int i = 0; i < c->key_count; i++) {
+        key = call_key_needed(c, &c->keys[i].key);
+        if (!cold_keys_has(c->cold, &key))
+            key_add(f, &key, &at);
+    }
     for (size_t i = 0; cold_keys_next(c->cold, &i, &key);)
         key_add(f, &key, &at);
     unsigned shards = f->home->node->shards, own = f->home->id;

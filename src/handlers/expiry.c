@@ -150,7 +150,7 @@ void cmd_pexpireat(struct call *c)
 static void ttl_generic(struct call *c, enum expiry_unit unit)
 {
     struct record r;
-    int st = call_read(c, call_key(c, 1), &r);
+    int st = call_read_header(c, call_key(c, 1), &r);
     if (st == ST_COLD)
         return;
     if (st < 0 || !(r.flags & RECORD_EXPIRES)) {

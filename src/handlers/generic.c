@@ -55,7 +55,7 @@ void cmd_del(struct call *c)
     int64_t count = 0;
     for (int i = 1; i < c->argc; i++) {
         struct record r;
-        if (call_read(c, call_key(c, i), &r) < 0)
+        if (call_read_header(c, call_key(c, i), &r) < 0)
             continue;
         call_delete(c, call_key(c, i), EVENT_DEL);
         count++;
@@ -70,7 +70,7 @@ void cmd_exists(struct call *c)
     int64_t count = 0;
     for (int i = 1; i < c->argc; i++) {
         struct record r;
-        count += call_read(c, call_key(c, i), &r) == 0;
+        count += call_read_header(c, call_key(c, i), &r) == 0;
     }
     reply_int(c, count);
 }
@@ -83,7 +83,7 @@ void cmd_touch(struct call *c)
 void cmd_type(struct call *c)
 {
     struct record r;
-    int st = call_read(c, call_key(c, 1), &r);
+    int st = call_read_header(c, call_key(c, 1), &r);
     struct head head;
     if (st == ST_COLD)
         return;

@@ -145,7 +145,8 @@ static void set_generic(struct call *c, const struct set_options *o, int value_a
     const struct key *key = call_key(c, 1);
     if (o->flags & (SET_CONDITIONS | SET_GET | SET_KEEPTTL)) {
         struct record old;
-        int st = (o->flags & (SET_GET | SET_IFEQ) ? call_read_string : call_read)(c, key, &old);
+        int st =
+            (o->flags & (SET_GET | SET_IFEQ) ? call_read_string : call_read_header)(c, key, &old);
         if (call_ends(st))
             return;
         bool found = st == 0;
@@ -185,7 +186,7 @@ void cmd_set(struct call *c)
 void cmd_setnx(struct call *c)
 {
     struct record old;
-    int st = call_read(c, call_key(c, 1), &old);
+    int st = call_read_header(c, call_key(c, 1), &old);
     if (st == ST_COLD)
         return;
     if (st < 0)
@@ -312,7 +313,7 @@ void cmd_msetnx(struct call *c)
     bool found = false;
     for (int i = 1; i < c->argc; i += 2) {
         struct record r;
-        int st = call_read(c, call_key(c, i), &r);
+        int st = call_read_header(c, call_key(c, i), &r);
         if (st == ST_COLD)
             return;
         found |= st == 0;
@@ -341,7 +342,7 @@ void cmd_msetex(struct call *c)
     bool holds = true;
     for (int n = 0; n < count; n++) {
         struct record old;
-        int st = o.flags != 0 ? call_read(c, call_key(c, 2 + 2 * n), &old) : ST_NOTFOUND;
+        int st = o.flags != 0 ? call_read_header(c, call_key(c, 2 + 2 * n), &old) : ST_NOTFOUND;
         if (call_ends(st))
             return;
         holds &= !(o.flags & (st == 0 ? SET_NX : SET_XX));
@@ -403,7 +404,8 @@ void cmd_append(struct call *c)
 void cmd_strlen(struct call *c)
 {
     struct record r = {0};
-    if (!call_ends(call_read_string(c, call_key(c, 1), &r)))
+    const struct key header = key_for_header(call_key(c, 1));
+    if (!call_ends(call_read_string(c, &header, &r)))
         reply_int(c, (int64_t)r.value.len);
 }
 

@@ -113,6 +113,7 @@ bool machine_conditions_hold(struct machine *m, struct group_apply *apply,
         struct key key;
         CHECK(machine_next_condition(r, &condition)); /* machine_each_need() has seen it */
         CHECK(machine_key_in(m, apply->group, o, condition.db, condition.key, &key));
+        key.header_only = true;
         if (machine_version_of(group_get(apply, &key, &record), &record) != condition.stamp &&
             !PLANTED(machine_watch_ignored))
             return false;

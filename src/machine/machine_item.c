@@ -137,6 +137,7 @@ bool machine_each_need(struct machine *m, const struct group *g, const struct ma
         if (!machine_next_condition(&r, &condition) ||
             !machine_key_in(m, g, o, condition.db, condition.key, &key))
             return false;
+        key.header_only = o->op != MACHINE_WAIT; /* a condition compares stamps */
         need(ctx, &key);
     }
     for (uint32_t n = 0; n < o->commands; n++) {
@@ -146,8 +147,12 @@ bool machine_each_need(struct machine *m, const struct group *g, const struct ma
         if (unlikely(machine_way_of(item.command) > m->way))
             m->way = machine_way_of(item.command);
         const struct call_key *keys = (const struct call_key *)m->keys.data;
-        for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++)
-            need(ctx, &keys[k].key);
+        bool headers = command_reads_headers(item.command, item.argv, item.argc);
+        for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++) {
+            struct key key = keys[k].key;
+            key.header_only = headers;
+            need(ctx, &key);
+        }
     }
     return !r.failed && (r.left.len == 0 || o->op == MACHINE_WAIT);
 }

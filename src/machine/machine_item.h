@@ -60,8 +60,8 @@ void machine_reply_drop(struct machine *m);
 void machine_result_bad(struct buffer *out);
 
 typedef void machine_need_fn(void *ctx, const struct key *key);
-/* Calls `need` for each key of the conditions and commands. Returns false if the request is
- * invalid, in which case it needs no rows. */
+/* Calls `need` for each key of the conditions and commands, with header_only where that suffices.
+ * Returns false if the request is invalid, in which case it needs no rows. */
 bool machine_each_need(struct machine *m, const struct group *g, const struct machine_opened *o,
                        machine_need_fn *need, void *ctx);
 bool machine_is_sound(struct machine *m, const struct group *g, const struct machine_opened *o);

@@ -255,6 +255,7 @@ static bool has_event(const struct lock_key *k)
 static void need_old(struct machine *m, struct group_apply *apply, const struct lock_key *k)
 {
     struct key key = step_row_key(m, apply->group, k);
+    key.header_only = true; /* for history_note() */
     if (has_event(k))
         group_need(apply, &key);
 }
@@ -300,6 +301,7 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
         struct machine_condition c;
         CHECK(machine_next_condition(&r, &c));
         struct key key = step_data_key(m, apply->group, o->spaces.incarnation[c.db], c.key);
+        key.header_only = true;
         group_need(apply, &key);
     }
     for (uint32_t n = 0; n < o->commands; n++) {

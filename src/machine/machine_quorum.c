@@ -104,9 +104,11 @@ static int place_read(struct call *c, const struct key *key, struct record *ret_
 {
     struct place *p = place_of(c);
     if (p->edit == NULL) {
-        int st = p->rows->get(p->rows, key, ret_record);
+        struct key whole = *key;
+        whole.header_only = false; /* replicas compare and repair whole records */
+        int st = p->rows->get(p->rows, &whole, ret_record);
         if (st == ST_COLD && c->status == 0)
-            p->cold_key = *key;
+            p->cold_key = whole;
         if (st != 0)
             return st;
         bool live = record_live(ret_record, c->now_ms);

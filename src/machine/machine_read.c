@@ -15,6 +15,7 @@ static enum machine_outcome read_versions(struct machine *m, struct group *g,
         if (!machine_next_condition(&r, &condition) ||
             !machine_key_in(m, g, o, condition.db, condition.key, &key))
             return MACHINE_BAD;
+        key.header_only = true;
         int st = group_look(g, &key, &record);
         if (st == ST_COLD)
             return MACHINE_COLD;

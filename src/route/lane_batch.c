@@ -257,8 +257,12 @@ static void run_plain(struct run *run, const struct machine_item *item)
     struct machine *m = run->batch->front->reach->machine;
     const struct call_key *keys = (const struct call_key *)(const void *)m->keys.data;
     struct call call;
-    for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++)
-        below_reach(&run->rows, item->db, &keys[k].key);
+    bool headers = command_reads_headers(item->command, item->argv, item->argc);
+    for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++) {
+        struct key key = keys[k].key;
+        key.header_only = headers;
+        below_reach(&run->rows, item->db, &key);
+    }
     if (goes_on(run))
         machine_run_item(m, &run->rows.place, item, run->batch->now_ms, &call);
 }
@@ -317,6 +321,7 @@ static bool watches_hold(struct run *run)
         struct key key;
         CHECK(machine_next_condition(&r, &c)); /* validated by lane_request_open() */
         CHECK(below_key(&run->rows, c.db, c.key, &key) == NULL);
+        key.header_only = true;
         hold &= version_of(run, &key) == c.stamp;
     }
     return hold;
@@ -416,7 +421,8 @@ static void changes_add(struct run *run)
     for (size_t at = 0; overlay_next_saved(b->writes, &at, &c.key, &c.record, &before);) {
         if (c.key.keyspace != b->incarnation || (PLANTED(history_batch_merged) && before != NULL))
             continue;
-        if (before == NULL && row_look(run, &c.key, false, &old) == 0)
+        const struct key header = key_for_header(&c.key);
+        if (before == NULL && row_look(run, &header, false, &old) == 0)
             before = &old;
         c.existed = before != NULL && record_live(before, b->now_ms);
         c.old_expire_ms = c.existed ? record_expiry(before) : 0;

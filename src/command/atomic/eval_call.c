@@ -150,7 +150,8 @@ static bool keys_make(struct eval_run *run, struct call *sub, bool *ret_fit, con
         *ret_why = rows->below->key(rows, run->db, sub->argv[i], &k.key);
         if (*ret_why != NULL)
             return false;
-        rows->below->reach(rows, run->db, &k.key);
+        const struct key needed = call_key_needed(sub, &k.key);
+        rows->below->reach(rows, run->db, &needed);
         buffer_append(&e->keys, &k, sizeof(k));
     }
     sub->keys = (struct call_key *)(void *)e->keys.data;

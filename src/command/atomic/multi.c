@@ -194,7 +194,8 @@ void cmd_watch(struct call *c)
     }
     for (int i = 1; i < c->argc; i++) {
         struct record r;
-        if (call_read_any(c, call_key(c, i), &r) == ST_COLD)
+        const struct key header = key_for_header(call_key(c, i));
+        if (call_read_any(c, &header, &r) == ST_COLD)
             return;
     }
     for (int i = 1; i < c->argc; i++)

@@ -122,12 +122,18 @@ void multi_keys(struct session *s, struct call *c, bool *ret_all)
     m->key_count = 0;
     m->counted_count = 0;
     watch_keys(s, watched_key_add, &(struct watched_keys){m, c, &at});
-    for (int i = 0; i < m->key_count; i++)
+    for (int i = 0; i < m->key_count; i++) {
         m->keys[i].arg = -1; /* their shards are needed, their values are not */
+        m->keys[i].key.header_only = true;
+    }
     for (int i = 0; i < m->count && !m->spoiled; i++) {
         const struct queued *q = &m->queue[i];
+        int first = m->key_count;
         command_foreach_key (k, q->command, q->argv, q->argc)
             multi_key_add(m, c, &at, at.db, q->argv[k.at]);
+        if (command_reads_headers(q->command, q->argv, q->argc))
+            for (int k = first; k < m->key_count; k++)
+                m->keys[k].key.header_only = true;
         if (q->command->does == DO_dbsize)
             multi_count_add(m, &at);
         if (q->command->flags & CMD_OTHER_DB)

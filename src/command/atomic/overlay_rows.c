@@ -48,10 +48,13 @@ static void weigh(struct call *c, const struct key *key, const struct record *af
 {
     struct reserve_weight *weight = &rows_of(c)->weight;
     struct record before;
-    if (unlikely(weight->measures) && key->keyspace < ROW_KEYSPACE_NODES)
-        reserve_weigh(weight, c->command, key, place_read(c, key, &before) == 0 ? &before : NULL,
-                      after);
-    else if (unlikely(weight->measures) && !(c->command->flags & CMD_NODES))
+    if (likely(!weight->measures))
+        return;
+    const struct key header = key_for_header(key);
+    if (key->keyspace < ROW_KEYSPACE_NODES)
+        reserve_weigh(weight, c->command, key,
+                      place_read(c, &header, &before) == 0 ? &before : NULL, after);
+    else if (!(c->command->flags & CMD_NODES))
         weight->measures = false; /* a user's key with a keyspace id in the tree nodes' range */
 }
 

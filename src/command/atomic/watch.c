@@ -72,7 +72,8 @@ void watch_add(struct call *c, int arg)
             return; /* the first WATCH counts */
     }
     struct record r;
-    bool live = call_read_any(c, key, &r) == 0 && record_live(&r, c->now_ms);
+    const struct key header = key_for_header(key);
+    bool live = call_read_any(c, &header, &r) == 0 && record_live(&r, c->now_ms);
     struct watch *w = mem_zalloc(sizeof(*w));
     w->of = k;
     w->session = c->session;
@@ -123,6 +124,7 @@ static bool may_live(struct call *c, unsigned db, struct slice bytes)
     struct key key = node_key(c->node, db, bytes);
     struct shard *owner = node_shard(c->node, node_shard_index(c->node, key.partition));
     struct record r;
+    key.header_only = true;
     int st = engine_look(owner->engine, &key, &r);
     return st == ST_COLD || (st == 0 && record_live(&r, c->now_ms));
 }

@@ -174,7 +174,8 @@ static bool keys_known(struct call *c)
         return true;
     for (int i = 0; i < c->key_count; i++) {
         struct record record;
-        all &= call_read_any(c, &c->keys[i].key, &record) != ST_COLD;
+        const struct key key = call_key_needed(c, &c->keys[i].key);
+        all &= call_read_any(c, &key, &record) != ST_COLD;
     }
     return all;
 }

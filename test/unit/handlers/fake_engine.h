@@ -35,6 +35,7 @@ struct engine {
     int flush_error;
     int fetch_status; /* what fetches end with */
     uint64_t fetched;
+    uint64_t values_fetched; /* fetches without header_only */
     unsigned cold_asks;      /* others fetch a cold key after it was asked for so often; 0: never */
     unsigned counts_unknown; /* the number of keys is not known until so many counts */
     struct map *touched;     /* fake_engine_all_cold(): keys fetched or put since; else NULL */
@@ -47,6 +48,7 @@ struct fake_fetch {
     struct engine_wait *wait;
     struct fake_row *row;
     struct buffer name;
+    bool header_only;
 };
 
 static struct slice fake_name(struct buffer *out, uint32_t keyspace, struct slice key)
@@ -112,11 +114,21 @@ static void fake_touch(struct engine *e, struct slice name)
         map_put(e->touched, name, e);
 }
 
+/* In `touched`, a key maps to the engine, or to this if only its header was fetched. */
+static char fake_header;
+
+static bool fake_is_string(const struct fake_row *row)
+{
+    return row != NULL && (row->record.flags & ~RECORD_EXPIRES) == 0;
+}
+
 static bool fake_untouched(struct engine *e, const struct key *key)
 {
     BUFFER_AUTO struct buffer name = {0};
-    return e->touched != NULL && key->keyspace <= e->tiered &&
-           map_get(e->touched, fake_name(&name, key->keyspace, key->bytes)) == NULL;
+    if (e->touched == NULL || key->keyspace > e->tiered)
+        return false;
+    const void *state = map_get(e->touched, fake_name(&name, key->keyspace, key->bytes));
+    return state == NULL || (state == &fake_header && !key->header_only);
 }
 
 int engine_get(struct engine *e, const struct key *key, struct record *ret_record)
@@ -130,6 +142,8 @@ int engine_get(struct engine *e, const struct key *key, struct record *ret_recor
         return ST_COLD;
     row->cold = false;
     *ret_record = row->record;
+    if (key->header_only && fake_is_string(row)) /* however short, so that a misuse shows */
+        ret_record->value.data = NULL;
     return 0;
 }
 
@@ -163,6 +177,8 @@ void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *w
 {
     struct fake_fetch *fetch = mem_zalloc(sizeof(*fetch));
     fetch->wait = wait;
+    fetch->header_only = key->header_only;
+    e->values_fetched += !key->header_only;
     fetch->row = fake_row(e, key);
     fake_name(&fetch->name, key->keyspace, key->bytes);
     list_push_back(&e->fetches, &fetch->link);
@@ -443,7 +459,10 @@ static inline void fake_engine_work(struct engine *e)
         struct engine_wait *wait = fetch->wait;
         if (fetch->row != NULL && e->fetch_status == 0)
             fetch->row->cold = false;
-        fake_touch(e, buffer_slice(&fetch->name));
+        if (!fetch->header_only || !fake_is_string(fetch->row))
+            fake_touch(e, buffer_slice(&fetch->name));
+        else if (e->touched != NULL && map_get(e->touched, buffer_slice(&fetch->name)) == NULL)
+            map_put(e->touched, buffer_slice(&fetch->name), &fake_header);
         buffer_free(&fetch->name);
         free(fetch);
         e->fetched++;

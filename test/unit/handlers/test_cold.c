@@ -464,6 +464,56 @@ static void test_all_in_one(void **state)
     compare(queued, count, true);
 }
 
+static uint64_t values_fetched(void)
+{
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < node->count; i++)
+        sum += node->shards[i].engine->values_fetched;
+    return sum;
+}
+
+static const char *const on_headers[] = {
+    "DEL a none b", "UNLINK b c",  "EXISTS a b",      "TOUCH a b",      "TYPE b",
+    "TTL a",        "PTTL a",      "EXPIRETIME a",    "STRLEN b",       "PEXPIRETIME a",
+    "SETNX b 9",    "SET b 9 NX",  "SET a 9 KEEPTTL", "MSETNX b 1 c 2", "MSETEX 2 a 1 b 2 XX",
+    "SET b 9",      "SETEX b 9 9", "MSET b 1 c 2"};
+
+static void test_headers_suffice(void **state)
+{
+    for (unsigned i = 0; i < 2 * ARRAY_SIZE(on_headers); i++) {
+        BUFFER_AUTO struct buffer sent = {0};
+        bool multi = i % 2 == 1;
+        begin(true);
+        uint64_t before = values_fetched();
+        if (multi) {
+            send_line(&sent, "WATCH d");
+            send_line(&sent, "MULTI");
+        }
+        send_line(&sent, on_headers[i / 2]);
+        if (multi)
+            send_line(&sent, "EXEC");
+        struct slice replies = reply_to(&sent);
+        assert_null(memmem(replies.data, replies.len, "-ERR", 4));
+        if (values_fetched() != before)
+            fail_msg("%s%s fetched a value", on_headers[i / 2], multi ? " in MULTI" : "");
+    }
+}
+
+/* A key of which only the header is in memory is still cold to a command that reads its value. */
+static void test_values_after_headers(void **state)
+{
+    static const char *const on_values[] = {"MGET a b c", "APPEND b x", "SET b 9 GET",
+                                            "RENAME b d", "EXPIRE b 9", "SET b 9 IFEQ bbb",
+                                            "EVAL E 1 b"};
+    for (unsigned h = 0; h < ARRAY_SIZE(on_headers); h++) {
+        for (unsigned v = 0; v < ARRAY_SIZE(on_values); v++) {
+            const char *const lines[] = {on_headers[h], on_values[v], on_headers[h]};
+            compare(lines, ARRAY_SIZE(lines), false);
+            compare(lines, ARRAY_SIZE(lines), true);
+        }
+    }
+}
+
 /* Commands that change which keyspace later keys refer to. */
 static void test_keyspaces_change(void **state)
 {
@@ -509,6 +559,8 @@ int main(void)
         BOTH(test_each),
         BOTH(test_pipeline_waits_together),
         BOTH(test_all_in_one),
+        BOTH(test_headers_suffice),
+        BOTH(test_values_after_headers),
         BOTH(test_keyspaces_change),
         cmocka_unit_test(test_samples_are_complete),
     };
