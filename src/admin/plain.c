@@ -1,4 +1,4 @@
-/* Torc's own verbs: RANGE, PREFIX, CAS; and RANDOMKEY and DBSIZE, which ask the engines too. */
+/* Torc's own verbs: RANGE, PREFIX, CAS; and DBSIZE, which asks the engines too. */
 #include "admin/range_args.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
@@ -9,7 +9,6 @@
 #include "store/engine.h"
 
 #define RANGE_REPLY_BYTES_MAX (UINT64_C(64) << 20)
-#define RANDOM_ROWS           256 /* of which RANDOMKEY takes one, where it has to scan */
 
 /* --- RANGE, PREFIX --- */
 
@@ -149,58 +148,4 @@ void cmd_dbsize(struct call *c)
         count_in_exec(c);
     else
         call_count(c, node_keyspace(c->node, c->db), on_count);
-}
-
-/* --- RANDOMKEY --- */
-
-static uint64_t random_below(struct call *c, uint64_t bound)
-{
-    return c->shard->env->ops->random(c->shard->env) % bound;
-}
-
-static void on_any_row(struct call *c, int st, const struct call_rows *rows)
-{
-    if (st < 0)
-        reply_scan_error(c, st);
-    else if (rows->count == 0)
-        reply_null(c);
-    else
-        reply_bulk(c, rows->rows[random_below(c, rows->count)].key);
-}
-
-static void scan_for_any(struct call *c, int partition, call_scan_fn *then)
-{
-    struct call_scan scan = {
-        .keys_only = true,
-        .limit_rows = RANDOM_ROWS,
-        .limit_bytes = RANGE_REPLY_BYTES_MAX,
-        .partition = partition,
-    };
-    call_scan(c, &scan, then);
-}
-
-static void on_partition_row(struct call *c, int st, const struct call_rows *rows)
-{
-    if (st == 0 && rows->count == 0)
-        scan_for_any(c, -1, on_any_row);
-    else
-        on_any_row(c, st, rows);
-}
-
-/* From the table when the shard drawn is this one and knows; else from the first rows of a
- * partition drawn, or, when that is empty, of all. */
-void cmd_randomkey(struct call *c)
-{
-    unsigned partition = (unsigned)random_below(c, c->node->partitions);
-    if (!call_clustered(c) && node_shard_index(c->node, (uint16_t)partition) == c->shard->id) {
-        struct buffer *out = call_scratch(c);
-        int st = engine_random(c->shard->engine, node_keyspace(c->node, c->db),
-                               random_below(c, UINT64_MAX), c->now_ms, out);
-        if (st == 0) {
-            c->gate = c->shard->turn; /* it may have been written in this turn */
-            reply_bulk(c, buffer_slice(out));
-            return;
-        }
-    }
-    scan_for_any(c, (int)partition, on_partition_row);
 }

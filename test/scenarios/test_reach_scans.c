@@ -1,6 +1,6 @@
 /* Commands on whole keyspaces of a cluster. They return the rows of all partitions, and judge
  * expiry by the time in each partition's log. */
-#include "reach_rig.h"
+#include "obedient_log.h"
 
 static void test_whole(void **state)
 {
@@ -105,11 +105,68 @@ static void test_expiry_is_agreed(void **state)
     }
 }
 
+/* Returns a client of the node without replicas. */
+static struct client *start_with_partitions(const char *partitions)
+{
+    char line[64];
+    rig_start(&rig, 22, 4, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 4);
+    snprintf(line, sizeof(line), "KEYSPACE ALTER 0 PARTITIONS %s FLUSH", partitions);
+    client_expect(c, line, "+OK\r\n");
+    return c;
+}
+
+/* Runs the command on the keys {t}k0000 and so on, from `first` to before `end`. */
+static void on_keys(struct client *c, const char *command, const char *value, unsigned first,
+                    unsigned end, const char *reply)
+{
+    for (unsigned k = first; k < end; k += 100) {
+        BUFFER_AUTO struct buffer line = {0};
+        buffer_printf(&line, "%s", command);
+        for (unsigned i = k; i < k + 100; i++)
+            buffer_printf(&line, " {t}k%04u%s", i, value);
+        buffer_append_u8(&line, 0);
+        client_expect(c, (const char *)line.data, reply);
+    }
+}
+
+/* One partition has all keys. Two of them lie far from the others, and are not drawn often. */
+static void test_random_key(void **state)
+{
+    enum { KEYS = 2000, DRAWS = 400 };
+    for (int home = 0; home < 2; home++) {
+        struct client *c = start_with_partitions(home ? "1" : "ALL");
+        unsigned different = 0, outliers = 0, tenths = 0;
+        bool drawn[KEYS] = {0};
+        on_keys(c, "MSET", " 1", 0, KEYS, "+OK\r\n");
+        client_expect(c, "MSET {t}aaaaa 1 {t}zzzzz 1", "+OK\r\n");
+        for (unsigned n = 0; n < DRAWS; n++) {
+            const char *reply = (const char *)client_ask(c, "RANDOMKEY", 14).data;
+            assert_memory_equal(reply, "$8\r\n{t}", 7);
+            if (reply[7] != 'k') {
+                outliers++;
+                continue;
+            }
+            unsigned long k = strtoul(reply + 8, NULL, 10);
+            different += !drawn[k];
+            drawn[k] = true;
+            tenths |= 1u << (k * 10 / KEYS);
+        }
+        assert_int_equal(tenths, 0x3ff);
+        assert_in_range(different, DRAWS * 3 / 4, DRAWS);
+        assert_in_range(outliers, 0, DRAWS / 20);
+        client_free(c);
+        rig_end(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_whole),
         cmocka_unit_test(test_expiry_is_agreed),
+        cmocka_unit_test(test_random_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
