@@ -7,6 +7,11 @@
  * meanwhile, perhaps. In a cluster, SCAN walks a keyspace with a home in the order of keys, too.
  * For scripts see eval_keys.c.
  *
+ * A SCAN also ends after a number of deleted or expired rows, with its cursor at the last of them.
+ * No node could find that row by the cursor's hash, so this needs a node that keeps the key and
+ * sees the next call: a standalone node, or a home's leader. Elsewhere the call goes on to a live
+ * key or to the end of the partition.
+ *
  * KEYS and LIST first try to do with a small part of the node's memory. If that is too little, they
  * measure the reply without keeping it, and gather it again only if it is within the limit.
  *
@@ -29,6 +34,7 @@
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "route/reach.h"
+#include "store/engine_page.h"
 #include "types/head.h"
 #include "wire/version.h"
 
@@ -39,6 +45,9 @@
 #define MEASURE_BATCH_BYTES  (UINT64_C(4) << 20)
 #define SCAN_ROWS_DEFAULT    10
 #define SCAN_ROWS_MAX        65536 /* of one call, whatever COUNT says */
+#define SCAN_DEAD_ROWS_MAX   4096  /* of one batch, unless COUNT is higher */
+#define PART_DEAD_ROWS_MIN   64    /* ... but each of its partitions may pass so many */
+#define SPAN_GROWTH          16    /* after partitions without keys */
 #define VALUES_SPAN_MAX      4 /* partitions at once: each gives its first value, however large */
 #define BATCH_BYTES_MAX      (UINT64_C(64) << 20)
 #define BULK_HEADER_MAX      32 /* $, a length and two line ends */
@@ -63,6 +72,7 @@ struct gather {
     bool scan;          /* SCAN's, else all partitions merged */
     uint64_t rows_left; /* to look at */
     uint64_t batch_rows;
+    bool met_dead;         /* a batch has ended at its limit of dead rows */
     uint64_t values_bytes; /* left for values in the reply; 0: the batch has only keys */
     uint64_t seek;   /* rows up to the key with this hash were seen in an earlier call; 0: none */
     bool home;       /* SCAN with the cursors of a home */
@@ -207,6 +217,11 @@ static struct call_scan next_batch(const struct call *c, const struct gather *g)
         scan.partition = g->unmerged ? (int)g->partition : -1;
         scan.limit_bytes = MEASURE_BATCH_BYTES;
     }
+    if (g->scan && !g->met_dead && (g->seek == 0 || g->cursor != 0)) {
+        uint64_t dead = g->rows_left > SCAN_DEAD_ROWS_MAX ? g->rows_left : SCAN_DEAD_ROWS_MAX;
+        dead /= scan.partitions > 1 ? scan.partitions : 1;
+        scan.dead_max = dead > PART_DEAD_ROWS_MIN ? (uint32_t)dead : PART_DEAD_ROWS_MIN;
+    }
     return scan;
 }
 
@@ -251,7 +266,8 @@ static void finish(struct call *c)
 /* As many partitions as are likely to have the rows that are left to look at. */
 static unsigned next_span(const struct gather *g, uint64_t found)
 {
-    uint64_t span = found == 0 ? UINT16_MAX : 1 + g->rows_left * g->span / found;
+    uint64_t span =
+        found == 0 ? (uint64_t)g->span * SPAN_GROWTH : 1 + g->rows_left * g->span / found;
     unsigned most = g->values_bytes != 0 ? VALUES_SPAN_MAX : UINT16_MAX;
     return span < most ? (unsigned)span : most;
 }
@@ -302,6 +318,10 @@ static void take_rows(struct call *c, struct call_rows *rows)
     bool takes = !gather_of(c)->home || rows->count - i <= gather_of(c)->rows_left;
     for (; takes && i < rows->count && gather_of(c)->rows_left > 0; i++) {
         const struct engine_row *row = &rows->rows[i];
+        if (row->type == ENGINE_ROW_DEAD) {
+            gather_of(c)->met_dead = true;
+            continue;
+        }
         if ((type == ANY_TYPE || type == row->type) &&
             (!match || glob_match(pattern, row->key, false)))
             gather_add(c, row);
@@ -311,13 +331,24 @@ static void take_rows(struct call *c, struct call_rows *rows)
     rows->count = i;
 }
 
+/* Whether the call has looked at enough rows, and a cursor can name the place behind them. */
+static bool has_enough(struct call *c, const struct call_rows *rows)
+{
+    const struct gather *g = gather_of(c);
+    if (!g->met_dead || g->rows_left == 0)
+        return g->rows_left == 0;
+    if (!g->has_key || rows->rows[rows->count - 1].type != ENGINE_ROW_DEAD)
+        return true;
+    return (g->home || !c->front->clustered) && g->key_len <= SCAN_CURSORS_KEY_BYTES;
+}
+
 static void on_rows(struct call *c, int st, const struct call_rows *rows)
 {
     struct gather *g = gather_of(c);
     g->arrived = true;
     if (g->scan && g->home != has_home_cursors(c)) { /* the layout has changed: start again */
         g->home = !g->home;
-        g->has_key = false;
+        g->has_key = g->met_dead = false;
         g->seek = g->cursor = g->partition = 0;
     } else if (st == ST_LIMIT && g->pass == PASS_TRY) {
         begin_pass(c, PASS_MEASURE);
@@ -343,7 +374,7 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
             reply_scan_error(c, ST_LIMIT);
         } else if (g->pass == PASS_TRY && g->len > g->try_bytes && taken.more) {
             begin_pass(c, PASS_MEASURE);
-        } else if (!advance(c, &taken) || gather_of(c)->rows_left == 0) {
+        } else if (!advance(c, &taken) || has_enough(c, &taken)) {
             finish(c);
         }
     }

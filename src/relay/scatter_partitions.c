@@ -147,6 +147,10 @@ static void add_scan(struct route *r, const struct call *c, const struct call_sc
         .has_cursor = ask->has_cursor,
         .cursor = ask->cursor,
     };
+    uint8_t dead_max[4]; /* see dead_max_of() in route/serve_scan.c */
+    bytes_put_u32(dead_max, ask->dead_max);
+    if (ask->dead_max != 0 && !ask->has_end)
+        scan.end = slice_make(dead_max, sizeof(dead_max));
     unsigned first = ask->partition < 0 ? 0 : (unsigned)ask->partition;
     unsigned count = ask->partition < 0    ? c->node->partitions
                      : ask->partitions > 1 ? ask->partitions

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "command/front_state.h"
+#include "store/engine_page.h"
 
 struct shards;
 
@@ -192,7 +193,7 @@ static void part_start(struct part *part, struct shard *on)
         .now_ms = x->now_ms,
         .done = scan_done,
     };
-    engine_scan(on->engine, &part->scan);
+    engine_scan_page(on->engine, &part->scan, ask->dead_max);
 }
 
 static void share_start(struct env_task *task, struct shard *on)

@@ -2,6 +2,7 @@
  * may be locked when one begins. */
 #include <stdlib.h>
 
+#include "base/bytes.h"
 #include "base/codec.h"
 #include "base/hlc.h"
 #include "base/mem.h"
@@ -9,7 +10,7 @@
 #include "command/scan/scan_cursors.h"
 #include "group/quorums.h"
 #include "route/serve_private.h"
-#include "store/engine.h"
+#include "store/engine_page.h"
 
 #define COUNT_ROWS 65536 /* looked at together */
 
@@ -241,6 +242,13 @@ bool serve_scan(struct serve_item *i, struct group *g)
     return true;
 }
 
+/* A request without an end may have its limit of dead rows in that field, which older builds then
+ * ignore. The reply marks a dead row by its type, which only replies without values have. */
+static uint32_t dead_max_of(const struct machine_scan *ask)
+{
+    return !ask->has_end && ask->keys_only && ask->end.len == 4 ? bytes_get_u32(ask->end.data) : 0;
+}
+
 void serve_scan_begin(struct serve_item *i, const struct machine_scan *ask, enum machine_op op,
                       uint32_t incarnation, uint64_t now_ms)
 {
@@ -272,6 +280,6 @@ void serve_scan_begin(struct serve_item *i, const struct machine_scan *ask, enum
     i->state = ITEM_SCANS;
     bool running = b->running;
     b->running = true; /* it may be done before engine_scan() returns: who called goes on */
-    engine_scan(b->front->shard->engine, &x->scan);
+    engine_scan_page(b->front->shard->engine, &x->scan, dead_max_of(ask));
     b->running = running;
 }

@@ -15,6 +15,7 @@
  *   engine_warm.c   rows of the tier come back into memory after a start
  *   engine_scan.c   rows in order: collecting the table's, handing over, results
  *   engine_cold.c   the part of a scan that reads the tier, on another thread
+ *   engine_page.c   that part of a scan with a limit of dead rows
  *   engine_export.c, engine_install.c  a partition's rows as a stream, and back
  *   engine_image.c  a partition's rows at one index, digested
  *   engine_unflushed.c  those of them that wait for their flush

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "store/engine_merge.h"
+#include "store/engine_page.h"
 
 #define BLOCK_BYTES_MIN (16u << 10)
 #define BLOCK_BYTES_MAX (1u << 20)
@@ -147,6 +148,8 @@ static void collect(struct scan_impl *s)
          live <= s->ask.limit_rows && (top = merge_top(&merge)) != NULL;) {
         struct hot_source *h = container_of(top, struct hot_source, source);
         hot_push(s, h, &live, &dead);
+        if (s->dead_max != 0 && s->hot_count - live == s->dead_max)
+            break;
         if (hot_next(&s->ask, h))
             merge_sift(&merge);
         else
@@ -198,7 +201,7 @@ static void finish(struct scan_impl *s)
 static void scan_run(struct work *work)
 {
     struct scan_impl *s = container_of(work, struct scan_impl, work);
-    s->st = scan_cold(s);
+    s->st = s->dead_max != 0 ? scan_page(s) : scan_cold(s);
 }
 
 static void scan_finished(struct work *work)
@@ -247,7 +250,7 @@ static void start(struct scan_impl *s)
         collect(s);
     find_parts(s);
     if (s->parts_count == 0) {
-        s->st = scan_hot_only(s);
+        s->st = s->dead_max != 0 ? scan_page(s) : scan_hot_only(s);
         finish(s);
         return;
     }
@@ -293,11 +296,18 @@ static void ordered_want(struct engine *e, const struct engine_scan *scan)
 
 void engine_scan(struct engine *e, struct engine_scan *scan)
 {
+    engine_scan_page(e, scan, 0);
+}
+
+void engine_scan_page(struct engine *e, struct engine_scan *scan, uint64_t dead_max)
+{
     CHECK(scan->limit_rows > 0);
     struct scan_impl *s = mem_zalloc(sizeof(*s));
     s->e = e;
     s->scan = scan;
     s->ask = *scan;
+    if (scan->partition >= 0 && !scan->reverse && !scan->has_end && !scan->strings_only)
+        s->dead_max = dead_max;
     buffer_append_slice(&s->bounds, scan->start);
     buffer_append_slice(&s->bounds, scan->end);
     size_t at = 0;

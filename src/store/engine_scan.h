@@ -1,9 +1,9 @@
 /* A scan under way; shared by engine_scan.c (the owner's thread) and engine_cold.c (the worker's).
  *
  * At the start the unflushed rows of the range are collected as views (hot), dead ones too because
- * they hide rows of the tier, until limit_rows + 1 live ones are there: more can't be needed. The
- * table is pinned so that the views keep their bytes. With the tier snapshot of the same moment,
- * the worker merges both into the result. */
+ * they hide rows of the tier, until limit_rows + 1 live or dead_max dead ones are there: more can't
+ * be needed. The table is pinned so that the views keep their bytes. With the tier snapshot of the
+ * same moment, the worker merges both into the result. */
 #pragma once
 
 #include <stdatomic.h>
@@ -32,6 +32,7 @@ struct scan_impl {
     struct list_node link;    /* in e->scans_waiting */
     struct engine_scan ask;   /* what was asked; the slices point into `bounds` */
     struct buffer bounds;
+    uint64_t dead_max; /* of engine_scan_page(); 0: none */
     struct scan_hot *hot;
     size_t hot_count, hot_cap;
     struct scan_part *parts; /* ascending */
@@ -66,3 +67,5 @@ int scan_add(struct scan_impl *s, const struct engine_row *found);
 
 /* Merges hot rows and those of the tier into the result; any thread. */
 int scan_cold(struct scan_impl *s);
+/* The same with dead_max. */
+int scan_page(struct scan_impl *s);

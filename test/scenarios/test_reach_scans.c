@@ -161,12 +161,52 @@ static void test_random_key(void **state)
     }
 }
 
+/* Scans with each call at another node. Returns the number of keys; *ret_empty: of empty pages. */
+static unsigned scan_around(unsigned *ret_empty)
+{
+    unsigned long long cursor = 0;
+    unsigned keys = 0, calls = 0, empty = 0;
+    do {
+        char line[64], *at;
+        struct client *c = client_connect(&rig, calls % 4 + 1);
+        snprintf(line, sizeof(line), "SCAN %llu COUNT 1000", cursor);
+        client_ask(c, line, 15);
+        buffer_append_u8(&c->out, 0);
+        assert_memory_equal(c->out.data, "*2\r\n$", 5);
+        cursor = strtoull(strchr((char *)c->out.data + 5, '\n') + 1, &at, 10);
+        unsigned count = (unsigned)strtoul(at + 3, NULL, 10);
+        keys += count;
+        empty += count == 0;
+        client_free(c);
+        assert_in_range(++calls, 1, 20);
+    } while (cursor != 0);
+    *ret_empty = empty;
+    return keys;
+}
+
+/* A home's steps end within a run of dead rows, and a spread keyspace's behind it. */
+static void test_scan_over_dead_rows(void **state)
+{
+    for (int home = 0; home < 2; home++) {
+        struct client *c = start_with_partitions(home ? "1" : "ALL");
+        unsigned empty;
+        on_keys(c, "MSET", " 1", 0, 9000, "+OK\r\n");
+        on_keys(c, "DEL", "", 0, 8900, ":100\r\n");
+        assert_int_equal(scan_around(&empty), 100);
+        if (home)
+            assert_int_equal(empty, 2);
+        client_free(c);
+        rig_end(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_whole),
         cmocka_unit_test(test_expiry_is_agreed),
         cmocka_unit_test(test_random_key),
+        cmocka_unit_test(test_scan_over_dead_rows),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,6 +8,7 @@
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "ring/slot.h"
+#include "store/engine_page.h"
 
 #define ROUND_ROWS_SPARE 8          /* asked for beside a part's share of the limit */
 #define HOME_ROUND_ROWS  4096       /* a home is the only part */
@@ -83,7 +84,8 @@ static bool merge(struct scatter *s)
             sift_down(s, heap, count, 0);
     }
     s->more = count > 0;
-    return count == 0 || s->row_count == s->limit_rows;
+    return count == 0 || s->row_count == s->limit_rows ||
+           s->rows[s->row_count - 1].type == ENGINE_ROW_DEAD;
 }
 
 /* Of parts that are partitions, one behind the other. */
@@ -154,7 +156,8 @@ static void reply_count(struct scatter *s, struct call *c)
 static void reply_rows(struct scatter *s, struct call *c, const struct call_rows *rows)
 {
     for (uint64_t i = 0; unlikely(c->session->versions_absent > 0) && i < rows->count; i++)
-        watch_seen(c->session, c->db, rows->rows[i].key);
+        if (rows->rows[i].type != ENGINE_ROW_DEAD)
+            watch_seen(c->session, c->db, rows->rows[i].key);
     s->then_scan(c, s->st, rows);
 }
 

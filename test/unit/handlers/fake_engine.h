@@ -11,6 +11,7 @@
 #include "store/engine.h"
 #include "store/engine_ahead.h"
 #include "store/engine_keyspaces.h"
+#include "store/engine_page.h"
 
 #ifndef FAKE_PARTITIONS_MAX
 #define FAKE_PARTITIONS_MAX 16384
@@ -279,6 +280,11 @@ void engine_scan(struct engine *e, struct engine_scan *scan)
         e->scan = scan;
     else
         fake_scan_run(e, scan);
+}
+
+void engine_scan_page(struct engine *e, struct engine_scan *scan, uint64_t dead_max)
+{
+    engine_scan(e, scan);
 }
 
 void engine_scan_free(struct engine_scan *scan)

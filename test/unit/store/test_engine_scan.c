@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "store/engine_fixture.h"
+#include "store/engine_page.h"
 #include "store/engine_scan.h"
 
 struct scanner {
@@ -208,6 +209,81 @@ static void test_dead_rows_are_cleared_away(void **state)
     finish(&f);
 }
 
+/* Pages through the partition of the keys that begin with 'a'. Returns the rest of each key, with a
+ * '!' for a dead row and a '|' between pages. */
+static const char *pages(struct fixture *f, uint64_t limit_rows, uint64_t dead_max)
+{
+    static char text[256];
+    char last[8] = "";
+    size_t len = 0;
+    for (bool more = true; more;) {
+        struct scanner s = scanner_of(f);
+        s.scan.partition = key_in(SPACE, "a").partition;
+        s.scan.start = slice_str(last);
+        s.scan.has_start = s.scan.start_exclusive = last[0] != 0;
+        s.scan.limit_rows = limit_rows;
+        engine_scan_page(f->e, &s.scan, dead_max);
+        turns_and_work(f);
+        assert_int_equal(s.st, 0);
+        for (const struct engine_row *r = s.scan.rows;
+             r != NULL && r < s.scan.rows + s.scan.row_count; r++) {
+            snprintf(last, sizeof(last), "%.*s", (int)r->key.len, (const char *)r->key.data);
+            len += (size_t)snprintf(text + len, 16, "%s%s", last + 1,
+                                    r->type == ENGINE_ROW_DEAD ? "!" : "");
+        }
+        more = s.scan.more;
+        text[len++] = more ? '|' : 0;
+        assert_in_range(len, 1, 200);
+        engine_scan_free(&s.scan);
+    }
+    return text;
+}
+
+/* Deleted and expired rows count, in memory and in the tier, and once if both have the key. */
+static void test_page_ends_at_dead_rows(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    put(&f, "a0", "1");
+    erase(&f, "a1");
+    put_value(&f, "a2", slice_str("1"), f.now_ms + 5);
+    erase(&f, "a3");
+    put(&f, "a4", "1");
+    erase(&f, "a5");
+    put(&f, "a7", "1");
+    put(&f, "b", "of the next partition");
+    f.now_ms += 5;
+    assert_string_equal(pages(&f, 100, 2), "02!|45!|7");
+    flush(&f);
+    assert_string_equal(pages(&f, 100, 2), "02!|45!|7");
+    erase(&f, "a1");
+    put(&f, "a3", "1");
+    erase(&f, "a4");
+    put(&f, "a6", "1");
+    assert_string_equal(pages(&f, 100, 2), "02!|35!|67");
+    assert_string_equal(pages(&f, 100, 3), "034!|67");
+    assert_string_equal(pages(&f, 1, 2), "0|2!|3|5!|6|7");
+    assert_string_equal(pages(&f, 100, 0), "0367");
+    finish(&f);
+}
+
+static void test_pages_clear_dead_rows_away(void **state)
+{
+    static const struct tier_policy policy = {.purge_tombstones = always};
+    struct fixture f;
+    char name[8];
+    start(&f, false);
+    tier_model_policy(f.model, &policy);
+    for (int i = 0; i <= (int)SCAN_DEAD_ROWS; i++) {
+        snprintf(name, sizeof(name), "a%05d", i);
+        erase(&f, name);
+    }
+    flush(&f);
+    assert_string_equal(pages(&f, 1, SCAN_DEAD_ROWS), "04095!|");
+    assert_int_equal(tier_model_rows(f.model), 1); /* the watermark */
+    finish(&f);
+}
+
 static void test_ordered_index_is_dropped(void **state)
 {
     struct fixture f;
@@ -303,6 +379,8 @@ int main(void)
         cmocka_unit_test(test_scan_limits),
         cmocka_unit_test(test_scan_cancel),
         cmocka_unit_test(test_dead_rows_are_cleared_away),
+        cmocka_unit_test(test_page_ends_at_dead_rows),
+        cmocka_unit_test(test_pages_clear_dead_rows_away),
         cmocka_unit_test(test_ordered_index_is_dropped),
         cmocka_unit_test(test_ordered_index_for_upkeep),
         cmocka_unit_test(test_ordered_index_of_nodes),
