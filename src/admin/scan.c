@@ -1,11 +1,14 @@
 /* SCAN, KEYS and LIST: keys of the current database, gathered in batches over call_scan().
  *
- * KEYS and LIST walk all shards in the order of keys. SCAN walks partition by partition, so that
- * one call looks at few rows of one place; its cursor says where it has got to. Where a partition
- * has few keys, several are asked at once. KEYS and LIST see every key that is there all the time
- * exactly once, SCAN at least once (scan_cursors.h says when twice); keys that come or go
- * meanwhile, perhaps. In a cluster, SCAN walks a keyspace with a home in the order of keys, too.
- * For scripts see eval_keys.c.
+ * SCAN walks partition by partition, so that one call looks at few rows of one place; its cursor
+ * says where it has got to. Where a partition has few keys, several are asked at once. In a cluster
+ * KEYS and LIST walk in the same way, and order the matches at the end: merging on the way would
+ * read all other partitions again and again while one has the next keys. They walk a standalone
+ * node's shards in the order of keys, and so do all three in a cluster's keyspace with a home.
+ *
+ * KEYS and LIST see every key that is there all the time exactly once, SCAN at least once
+ * (scan_cursors.h says when twice); keys that come or go meanwhile, perhaps. For scripts see
+ * eval_keys.c.
  *
  * A SCAN also ends after a number of deleted or expired rows, with its cursor at the last of them.
  * No node could find that row by the cursor's hash, so this needs a node that keeps the key and
@@ -34,6 +37,7 @@
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "route/reach.h"
+#include "store/engine_merge.h"
 #include "store/engine_page.h"
 #include "types/head.h"
 #include "wire/version.h"
@@ -47,7 +51,7 @@
 #define SCAN_ROWS_MAX        65536 /* of one call, whatever COUNT says */
 #define SCAN_DEAD_ROWS_MAX   4096  /* of one batch, unless COUNT is higher */
 #define PART_DEAD_ROWS_MIN   64    /* ... but each of its partitions may pass so many */
-#define SPAN_GROWTH          16    /* after partitions without keys */
+#define SPAN_GROWTH          16    /* at most, a batch: the next partitions may be fuller */
 #define VALUES_SPAN_MAX      4 /* partitions at once: each gives its first value, however large */
 #define BATCH_BYTES_MAX      (UINT64_C(64) << 20)
 #define BULK_HEADER_MAX      32 /* $, a length and two line ends */
@@ -67,9 +71,9 @@ struct gather {
 
     enum pass pass;
     uint64_t try_bytes, measured_bytes;
-    bool unmerged; /* PASS_MEASURE walks partition by partition */
+    bool unmerged; /* KEYS walks partition by partition */
 
-    bool scan;          /* SCAN's, else all partitions merged */
+    bool scan;          /* SCAN's, else that of KEYS or LIST */
     uint64_t rows_left; /* to look at */
     uint64_t batch_rows;
     bool met_dead;         /* a batch has ended at its limit of dead rows */
@@ -167,11 +171,65 @@ static void gather_go_on_behind(struct call *c, struct slice key)
     g->has_key = true;
 }
 
+struct run { /* of gathered keys in ascending order */
+    struct merge_source source;
+    const uint8_t *at, *end;
+};
+
+/* The key of what gather_bulk() has written at `at`. */
+static struct slice bulk_key(const uint8_t *at)
+{
+    size_t len = 0;
+    for (at++; *at != '\r'; at++)
+        len = len * 10 + (size_t)(*at - '0');
+    return slice_make(at + 2, len);
+}
+
+static const uint8_t *bulk_end(struct slice key)
+{
+    return key.data + key.len + 2;
+}
+
+/* Each partition's keys are in order, so there are no more runs than partitions. */
+static void reply_merged(struct call *c)
+{
+    const struct gather *g = gather_of(c);
+    MEM_AUTO struct run *runs = mem_alloc(c->node->partitions * sizeof(*runs));
+    struct merge merge = {0};
+    struct slice last = {0};
+    for (const uint8_t *at = g->bytes; at < g->bytes + g->len;) {
+        struct slice key = bulk_key(at);
+        if (merge.count == 0 ||
+            (slice_compare(key, last) < 0 && merge.count < c->node->partitions)) {
+            runs[merge.count] = (struct run){.source.key = key, .at = at};
+            merge_push(&merge, &runs[merge.count].source);
+        }
+        runs[merge.count - 1].end = at = bulk_end(key);
+        last = key;
+    }
+    for (struct merge_source *top; (top = merge_top(&merge)) != NULL;) {
+        struct run *run = container_of(top, struct run, source);
+        const uint8_t *next = bulk_end(top->key);
+        reply_raw(c->reply, run->at, (size_t)(next - run->at));
+        run->at = next;
+        if (next == run->end) {
+            merge_drop_top(&merge);
+        } else {
+            top->key = bulk_key(next);
+            merge_sift(&merge);
+        }
+    }
+    merge_done(&merge);
+}
+
 static void gather_reply(struct call *c)
 {
     const struct gather *g = gather_of(c);
     reply_array(c, g->count);
-    reply_raw(c->reply, g->bytes, g->len);
+    if (g->unmerged)
+        reply_merged(c);
+    else
+        reply_raw(c->reply, g->bytes, g->len);
 }
 
 /* --- batches --- */
@@ -206,16 +264,14 @@ static struct call_scan next_batch(const struct call *c, const struct gather *g)
         .has_cursor = g->home,
         .cursor = g->cursor,
     };
-    if (g->scan && !g->home) {
+    if (g->pass == PASS_TRY)
+        scan.limit_bytes = g->try_bytes / TRY_BATCH_PART / c->node->shards;
+    else if (g->pass == PASS_MEASURE)
+        scan.limit_bytes = MEASURE_BATCH_BYTES;
+    if (g->unmerged || (g->scan && !g->home)) {
         scan.partition = (int)g->partition;
         scan.partitions = g->span < partitions - g->partition ? g->span : partitions - g->partition;
         scan.limit_bytes /= scan.partitions;
-    } else if (g->pass == PASS_TRY) {
-        scan.limit_bytes = g->try_bytes / TRY_BATCH_PART / c->node->shards;
-        scan.part_bytes = has_home(c) ? 0 : g->try_bytes / partitions;
-    } else if (g->pass == PASS_MEASURE) {
-        scan.partition = g->unmerged ? (int)g->partition : -1;
-        scan.limit_bytes = MEASURE_BATCH_BYTES;
     }
     if (g->scan && !g->met_dead && (g->seek == 0 || g->cursor != 0)) {
         uint64_t dead = g->rows_left > SCAN_DEAD_ROWS_MAX ? g->rows_left : SCAN_DEAD_ROWS_MAX;
@@ -241,14 +297,15 @@ static void drive(struct call *c)
     gather_of(c)->driving = false;
 }
 
-/* KEYS starts again at the first key. */
+/* KEYS starts at the first key. */
 static void begin_pass(struct call *c, enum pass pass)
 {
     struct gather *g = gather_of(c);
     g->pass = pass;
-    g->unmerged = pass == PASS_MEASURE && !has_home(c);
+    g->unmerged = c->front->clustered ? !has_home(c) : pass == PASS_MEASURE;
     g->has_key = false;
-    g->measured_bytes = g->count = g->len = g->partition = g->span = 0;
+    g->measured_bytes = g->count = g->len = g->partition = 0;
+    g->span = 1;
     g->batch_rows = KEYS_BATCH_ROWS;
 }
 
@@ -266,9 +323,9 @@ static void finish(struct call *c)
 /* As many partitions as are likely to have the rows that are left to look at. */
 static unsigned next_span(const struct gather *g, uint64_t found)
 {
-    uint64_t span =
-        found == 0 ? (uint64_t)g->span * SPAN_GROWTH : 1 + g->rows_left * g->span / found;
-    unsigned most = g->values_bytes != 0 ? VALUES_SPAN_MAX : UINT16_MAX;
+    uint64_t rows = g->scan ? g->rows_left : g->batch_rows / 2; /* what exceeds a batch is lost */
+    uint64_t span = found == 0 ? UINT16_MAX : 1 + rows * g->span / found;
+    unsigned most = g->values_bytes != 0 ? VALUES_SPAN_MAX : g->span * SPAN_GROWTH;
     return span < most ? (unsigned)span : most;
 }
 
@@ -289,7 +346,7 @@ static bool advance(struct call *c, const struct call_rows *rows)
         return true;
     }
     g->partition = g->home ? c->node->partitions : rows->partition + 1;
-    g->span = rest || !g->scan ? 1 : next_span(g, rows->count);
+    g->span = rest || g->pass == PASS_MEASURE ? 1 : next_span(g, rows->count);
     return (g->scan || g->unmerged) && g->partition < c->node->partitions;
 }
 
@@ -350,10 +407,12 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
         g->home = !g->home;
         g->has_key = g->met_dead = false;
         g->seek = g->cursor = g->partition = 0;
-    } else if (st == ST_LIMIT && g->pass == PASS_TRY) {
-        begin_pass(c, PASS_MEASURE);
+    } else if (st == 0 && g->unmerged && has_home(c)) { /* likewise */
+        begin_pass(c, g->pass);
     } else if (st == ST_LIMIT && g->span > 1) {
         g->span = 1;
+    } else if (st == ST_LIMIT && g->pass == PASS_TRY) {
+        begin_pass(c, PASS_MEASURE);
     } else if (st == ST_LIMIT && g->values_bytes != 0) {
         g->values_bytes = 0;
     } else if (st == ST_LIMIT && g->batch_rows > 1) {
@@ -372,10 +431,10 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
         if (!g->scan && g->measured_bytes + g->len > KEYS_REPLY_BYTES_MAX) {
             g->finished = true;
             reply_scan_error(c, ST_LIMIT);
-        } else if (g->pass == PASS_TRY && g->len > g->try_bytes && taken.more) {
-            begin_pass(c, PASS_MEASURE);
         } else if (!advance(c, &taken) || has_enough(c, &taken)) {
             finish(c);
+        } else if (gather_of(c)->pass == PASS_TRY && gather_of(c)->len > gather_of(c)->try_bytes) {
+            begin_pass(c, PASS_MEASURE);
         }
     }
     if (!gather_of(c)->driving && !gather_of(c)->finished)
@@ -392,7 +451,7 @@ static void keys_by_pattern(struct call *c, struct slice pattern)
     uint64_t bytes =
         __atomic_load_n(&c->node->large.memory_bytes, __ATOMIC_RELAXED) / KEYS_MEMORY_PART;
     g->try_bytes = bytes < KEYS_REPLY_BYTES_MAX ? bytes : KEYS_REPLY_BYTES_MAX;
-    g->pass = bytes != 0 ? PASS_TRY : PASS_GATHER;
+    begin_pass(c, bytes != 0 ? PASS_TRY : PASS_GATHER);
     drive(c);
 }
 

@@ -29,8 +29,7 @@ struct call_scan {
     bool strings_only;
     bool lost; /* scan the writes that lost a conflict (replica/lost.h) instead of the keys */
     uint64_t limit_rows, limit_bytes;
-    uint64_t part_bytes; /* if not 0: ST_LIMIT if a partition of a cluster has more for one round */
-    int partition;       /* -1: all */
+    int partition; /* -1: all */
     /* If above 1: scan this many partitions from `partition` on, concatenated, not merged. */
     unsigned partitions;
     bool has_cursor; /* these two: as in struct machine_scan */

@@ -143,7 +143,7 @@ static void add_scan(struct route *r, const struct call *c, const struct call_sc
         .strings_only = ask->strings_only,
         .lost = ask->lost,
         .limit_rows = ask->limit_rows,
-        .limit_bytes = ask->part_bytes != 0 ? ask->part_bytes : ask->limit_bytes,
+        .limit_bytes = ask->limit_bytes,
         .has_cursor = ask->has_cursor,
         .cursor = ask->cursor,
     };

@@ -1,5 +1,5 @@
 /* A k-way merge: sources with a current key each, the first of them in order on top of a heap.
- * Included by engine_scan.c and engine_cold.c. Keys are distinct between sources. */
+ * Keys are distinct between sources. */
 #pragma once
 
 #include <stdbool.h>

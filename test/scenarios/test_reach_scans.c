@@ -200,6 +200,35 @@ static void test_scan_over_dead_rows(void **state)
     }
 }
 
+/* The first keys in order are all in one partition. The others are not read again meanwhile. */
+static void test_keys_reads_rows_once(void **state)
+{
+    enum { TAGGED = 9000, SPREAD = 8000, ROW_BYTES = 16 };
+    struct client *c = start_with_partitions("ALL");
+    BUFFER_AUTO struct buffer keys = {0};
+    on_keys(c, "MSET", " 1", 0, TAGGED, "+OK\r\n");
+    for (unsigned k = 0; k < SPREAD; k += 500) {
+        BUFFER_AUTO struct buffer line = {0};
+        buffer_printf(&line, "MSET");
+        for (unsigned i = k; i < k + 500; i++)
+            buffer_printf(&line, " ~%07u 1", i);
+        buffer_append_u8(&line, 0);
+        client_expect(c, (const char *)line.data, "+OK\r\n");
+    }
+    rig_run(&rig, 1000000);
+    buffer_printf(&keys, "*%u\r\n", TAGGED + SPREAD);
+    for (unsigned k = 0; k < TAGGED; k++)
+        buffer_printf(&keys, "$8\r\n{t}k%04u\r\n", k);
+    for (unsigned k = 0; k < SPREAD; k++)
+        buffer_printf(&keys, "$8\r\n~%07u\r\n", k);
+    buffer_append_u8(&keys, 0);
+    uint64_t before = net_stats(rig.net)->bytes, once = (uint64_t)(TAGGED + SPREAD) * ROW_BYTES;
+    client_expect(c, "KEYS *", (const char *)keys.data);
+    assert_in_range(net_stats(rig.net)->bytes - before, once, once * 3 / 2);
+    client_free(c);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -207,6 +236,7 @@ int main(void)
         cmocka_unit_test(test_expiry_is_agreed),
         cmocka_unit_test(test_random_key),
         cmocka_unit_test(test_scan_over_dead_rows),
+        cmocka_unit_test(test_keys_reads_rows_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -187,7 +187,7 @@ static bool has_home(const struct call *c)
 static bool take_rows(struct scatter *s)
 {
     bool in_order = s->ask.partitions > 1, again = s->ops->rounds && !in_order;
-    if (s->st == ST_LIMIT && again && s->ask.limit_rows > 1 && s->ask.part_bytes == 0) {
+    if (s->st == ST_LIMIT && again && s->ask.limit_rows > 1) {
         s->round_rows = s->ask.limit_rows / 2; /* long rows: fewer at a time */
         return false;
     }
