@@ -1,5 +1,6 @@
 /* Items that look at many rows: scans and counts, by the engine's scans. Nothing of the partition
- * may be locked when one begins. */
+ * may be locked when one begins. A Raft group keeps its count as a tally, which answers later ones.
+ * A quorum replica does not: healing may drop its rows without a put. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -11,6 +12,7 @@
 #include "group/quorums.h"
 #include "route/serve_private.h"
 #include "store/engine_page.h"
+#include "store/engine_tally.h"
 
 #define COUNT_ROWS 65536 /* looked at together */
 
@@ -30,6 +32,8 @@ void serve_scan_free(struct serve_item *i)
 {
     if (i->scan == NULL)
         return;
+    if (i->scan->counts)
+        engine_tally_release(i->batch->front->shard->engine, &i->scan->scan);
     engine_scan_free(&i->scan->scan);
     replica_read_cancel(NULL, &i->scan->shown);
     buffer_free(&i->scan->start);
@@ -50,7 +54,15 @@ static uint64_t scan_judge(struct engine_scan *scan)
 {
     struct item_scan *x = container_of(scan, struct item_scan, scan);
     const struct group *g = serve_group(x->item);
-    return g != NULL ? group_time_ms(g) : scan->now_ms;
+    struct engine *e = x->item->batch->front->shard->engine;
+    if (g == NULL) {
+        if (x->counts) /* the group may have gone between two pages */
+            engine_tally_release(e, scan);
+        return scan->now_ms;
+    }
+    if (x->counts)
+        engine_tally_page_begin(e, scan, group_time_ms(g));
+    return group_time_ms(g);
 }
 
 /* Whether there are rows whose time was over by the clock already when the scan was begun: the
@@ -178,6 +190,8 @@ static void on_scanned(struct engine_scan *scan, int st)
         serve_advance(b);
         return;
     }
+    if (st == 0 && x->counts)
+        engine_tally_page_end(b->front->shard->engine, scan);
     if (st == 0 && x->counts && scan->more) {
         struct slice last = scan->rows[scan->row_count - 1].key;
         x->counted += scan->row_count;
@@ -218,6 +232,19 @@ void serve_scan_block(struct serve_item *i)
     serve_block(i, &nobody);
 }
 
+/* Returns false if the keys must be counted. */
+static bool answer_from_tally(struct serve_item *i, const struct group *g, uint32_t incarnation)
+{
+    uint64_t keys, log_ms = group_time_ms(g), now_ms = log_ms > i->scan_ms ? log_ms : i->scan_ms;
+    uint8_t bytes[8];
+    if (engine_tally_keys(i->batch->front->shard->engine, incarnation, i->request.partition, now_ms,
+                          &keys) != 0)
+        return false;
+    bytes_put_u64(bytes, keys);
+    serve_answer(i, MACHINE_DONE, slice_make(bytes, sizeof(bytes)));
+    return true;
+}
+
 bool serve_scan(struct serve_item *i, struct group *g)
 {
     struct machine_scan scan;
@@ -238,7 +265,8 @@ bool serve_scan(struct serve_item *i, struct group *g)
         return false; /* machine_read() says why */
     if (i->scan_ms == 0)
         i->scan_ms = group_now_ms(g);
-    serve_scan_begin(i, &scan, op, incarnation, group_time_ms(g));
+    if (op != MACHINE_COUNT || !answer_from_tally(i, g, incarnation))
+        serve_scan_begin(i, &scan, op, incarnation, group_time_ms(g));
     return true;
 }
 

@@ -229,6 +229,8 @@ void engine_put(struct engine *e, const struct key *key, const struct record *re
     if (unlikely(k == NULL || k->id != key->keyspace))
         k = engine_keyspace(e, key->keyspace);
     engine_keyspace_change(k, key->bytes.len, &before, record);
+    if (unlikely(key->partition < k->parts_count))
+        engine_tally_put(k->parts[key->partition], key->bytes, &before, record);
     if (row_keyspace_is_nodes(key->keyspace) && e->tier != NULL)
         engine_reclaim_note(e, &k->tally, &before, record);
     if (unlikely(e->expiry != NULL) && before.known == TABLE_LIVE && before.expire_ms != 0 &&

@@ -51,7 +51,7 @@ struct engine_recount {
 
 /* --- the tally --- */
 
-static struct engine_keyspace *find(const struct engine *e, uint32_t id)
+struct engine_keyspace *engine_keyspace_find(const struct engine *e, uint32_t id)
 {
     list_foreach (node, &e->keyspaces) {
         struct engine_keyspace *k = list_entry(node, struct engine_keyspace, link);
@@ -74,7 +74,7 @@ static uint64_t cold_rows(const struct engine *e, uint32_t id)
 
 struct engine_keyspace *engine_keyspace(struct engine *e, uint32_t id)
 {
-    struct engine_keyspace *k = find(e, id);
+    struct engine_keyspace *k = engine_keyspace_find(e, id);
     if (k == NULL) {
         k = mem_zalloc(sizeof(*k));
         k->id = id;
@@ -142,7 +142,7 @@ static void tally_expired(struct engine_tally *t, uint64_t expire_ms, size_t byt
 void engine_keyspace_expired(struct engine *e, const struct key *key, const struct record *record,
                              bool clean)
 {
-    struct engine_keyspace *k = find(e, key->keyspace);
+    struct engine_keyspace *k = engine_keyspace_find(e, key->keyspace);
     size_t bytes = key->bytes.len + record->value.len;
     /* One that was live when it was flushed has made the tally untrusted, see cold_expire_ms.
      * Others are still in it: they expired between the last look at them and their flush. */
@@ -191,7 +191,7 @@ static bool known(const struct engine *e, const struct engine_keyspace *k)
 int engine_count_known(struct engine *e, uint32_t keyspace, uint64_t *ret_keys,
                        uint64_t *ret_expiring)
 {
-    const struct engine_keyspace *k = find(e, keyspace);
+    const struct engine_keyspace *k = engine_keyspace_find(e, keyspace);
     if (k == NULL)
         k = engine_keyspace(e, keyspace);
     if (!known(e, k))
@@ -229,7 +229,7 @@ void engine_count(struct engine *e, struct engine_count *count)
     struct count_wait *wait = mem_zalloc(sizeof(*wait));
     wait->count = count;
     count->impl = wait;
-    list_push_back(&find(e, count->keyspace)->counts, &wait->link);
+    list_push_back(&engine_keyspace_find(e, count->keyspace)->counts, &wait->link);
     e->counts_asked = true;
 }
 
@@ -268,7 +268,7 @@ double engine_expiries_ms(struct engine *e, uint32_t keyspace)
 
 uint64_t engine_keyspace_bytes(struct engine *e, uint32_t keyspace)
 {
-    const struct engine_keyspace *k = find(e, keyspace);
+    const struct engine_keyspace *k = engine_keyspace_find(e, keyspace);
     return k != NULL && k->tally.bytes > 0 ? (uint64_t)k->tally.bytes : 0;
 }
 
@@ -501,7 +501,7 @@ void engine_counts_stop(struct engine *e)
 void engine_counts_visible(struct engine *e, struct engine_generation *g)
 {
     for (size_t i = 0; i < g->flush.expiries_count; i++) {
-        struct engine_keyspace *k = find(e, g->flush.expiries[i].keyspace);
+        struct engine_keyspace *k = engine_keyspace_find(e, g->flush.expiries[i].keyspace);
         if (k != NULL && g->flush.expiries[i].expire_ms < k->cold_expire_ms)
             k->cold_expire_ms = g->flush.expiries[i].expire_ms;
     }
@@ -526,7 +526,7 @@ void engine_counts_failed(struct engine *e, int st)
 
 void engine_keyspace_drop(struct engine *e, uint32_t id)
 {
-    struct engine_keyspace *k = find(e, id);
+    struct engine_keyspace *k = engine_keyspace_find(e, id);
     if (k == NULL)
         return;
     struct engine_recount *r = k->recount;
@@ -540,6 +540,7 @@ void engine_keyspace_drop(struct engine *e, uint32_t id)
     if (e->keyspace_last == k)
         e->keyspace_last = NULL;
     list_remove(&k->link);
+    engine_tallies_free(k);
     free(k);
 }
 
@@ -552,6 +553,7 @@ void engine_counts_done(struct engine *e)
         for (struct list_node *wait; (wait = list_pop_front(&k->counts)) != NULL;)
             free(list_entry(wait, struct count_wait, link));
         free(k->recount);
+        engine_tallies_free(k);
         free(k);
     }
 }

@@ -10,6 +10,7 @@
  *   engine_drop.c   keyspaces on their way out
  *   engine_reclaim.c  disk space after many deletes
  *   engine_count.c  how many keys are live
+ *   engine_tally.c  how many of them a partition has
  *   engine_limit.c  limits of memory, and eviction
  *   engine_memory.c the table's next memory, and what it gives back
  *   engine_warm.c   rows of the tier come back into memory after a start
@@ -90,6 +91,7 @@ struct engine_tally {
 };
 
 struct engine_recount;
+struct engine_part_tally;
 
 struct engine_keyspace {
     struct list_node link;
@@ -102,11 +104,13 @@ struct engine_keyspace {
     /* Soonest expiry among rows in the tier: they expire unseen, so from then on the tally is not
      * to be trusted. */
     uint64_t cold_expire_ms;
-    struct engine_recount *recount; /* under way, else NULL */
-    bool recount_wanted;            /* by engine_count_soon() */
-    uint64_t recount_from_ms;       /* which counts no sooner than this */
-    bool recounted;                 /* at least once, or about to be */
-    struct list_head counts;        /* struct count_wait, for the next recount */
+    struct engine_recount *recount;   /* under way, else NULL */
+    bool recount_wanted;              /* by engine_count_soon() */
+    uint64_t recount_from_ms;         /* which counts no sooner than this */
+    bool recounted;                   /* at least once, or about to be */
+    struct list_head counts;          /* struct count_wait, for the next recount */
+    struct engine_part_tally **parts; /* by partition; NULL: it was never counted */
+    unsigned parts_count;
 };
 
 /* Which keyspaces of one half of the ids may have rows in the tier; -1: none. */
@@ -363,6 +367,7 @@ void engine_drops_done(struct engine *e);
 
 /* Counts. */
 struct engine_keyspace *engine_keyspace(struct engine *e, uint32_t id); /* made when missing */
+struct engine_keyspace *engine_keyspace_find(const struct engine *e, uint32_t id);
 void engine_keyspace_change(struct engine_keyspace *k, size_t key_bytes,
                             const struct table_before *before, const struct record *after);
 void engine_keyspace_expired(struct engine *e, const struct key *key, const struct record *record,
@@ -416,3 +421,8 @@ void engine_installs_start(struct engine *e); /* the one that waits for the end 
 /* Scans. */
 void engine_scans_turn(struct engine *e);
 void engine_scans_done(struct engine *e);
+
+void engine_tally_put(struct engine_part_tally *t, struct slice key,
+                      const struct table_before *before,
+                      const struct record *after); /* t may be NULL */
+void engine_tallies_free(struct engine_keyspace *k);

@@ -1,6 +1,8 @@
 /* Commands on whole keyspaces of a cluster. They return the rows of all partitions, and judge
  * expiry by the time in each partition's log. */
+#include "command/front_state.h"
 #include "obedient_log.h"
+#include "store/engine_private.h"
 
 static void test_whole(void **state)
 {
@@ -229,6 +231,33 @@ static void test_keys_reads_rows_once(void **state)
     rig_end(&rig);
 }
 
+/* Each scan extends the time for which its engine keeps the ordered index. */
+static uint64_t scans_mark(void)
+{
+    uint64_t sum = 0;
+    for (unsigned i = 1; i <= rig.count; i++)
+        sum += host_of(&rig, i)->front->shard->engine->ordered_until_ms;
+    return sum;
+}
+
+static void test_count_is_kept(void **state)
+{
+    for (int home = 0; home < 2; home++) {
+        struct client *c = start_with_partitions(home ? "1" : "ALL");
+        client_expect(c, "MSET a 1 b 1 c 1 d 1\r\nDBSIZE", "+OK\r\n:4\r\n");
+        uint64_t mark = scans_mark();
+        rig_run(&rig, 10000);
+        client_expect(c, "SET a 2\r\nDEL b x\r\nSET e 1\r\nSET f 1 PX 500\r\nDBSIZE",
+                      "+OK\r\n:1\r\n+OK\r\n+OK\r\n:5\r\n");
+        assert_int_equal(scans_mark(), mark);
+        rig_run(&rig, 600000);
+        client_expect(c, "DBSIZE\r\nFLUSHDB\r\nDBSIZE", ":4\r\n+OK\r\n:0\r\n");
+        assert_int_not_equal(scans_mark(), mark);
+        client_free(c);
+        rig_end(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -237,6 +266,7 @@ int main(void)
         cmocka_unit_test(test_random_key),
         cmocka_unit_test(test_scan_over_dead_rows),
         cmocka_unit_test(test_keys_reads_rows_once),
+        cmocka_unit_test(test_count_is_kept),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
