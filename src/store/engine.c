@@ -228,7 +228,10 @@ void engine_put(struct engine *e, const struct key *key, const struct record *re
     struct engine_keyspace *k = e->keyspace_last;
     if (unlikely(k == NULL || k->id != key->keyspace))
         k = engine_keyspace(e, key->keyspace);
-    engine_keyspace_change(k, key->bytes.len, &before, record);
+    static const struct table_before absent = {.known = TABLE_DEAD};
+    bool noted =
+        unlikely(k->asked) && before.known == TABLE_UNKNOWN && engine_keyspace_blind(e, k, key);
+    engine_keyspace_change(k, key->bytes.len, noted ? &absent : &before, record);
     if (unlikely(key->partition < k->parts_count))
         engine_tally_put(k->parts[key->partition], key->bytes, &before, record);
     if (row_keyspace_is_nodes(key->keyspace) && e->tier != NULL)

@@ -7,6 +7,9 @@
  * taken right then, which is the keyspace as it was at the freeze. Changes since the freeze are
  * tallied beside it, so that afterwards the number may be known again.
  *
+ * A keyspace that was counted before notes some thousand of those blind puts. Until the next freeze
+ * the tier still has what they replaced, so a count reads only these rows, and subtracts them.
+ *
  * Counting goes in steps of some rows, between which flushes have their turn. What asks often and
  * has no need of the last digit (INFO) asks with engine_count_soon(), which counts anew only after
  * a pause, and takes the tally for an estimate meanwhile, with about as many more as the tier had
@@ -16,13 +19,15 @@
  * contain keys that have expired since table_expire() last came by. */
 #include <stdlib.h>
 
+#include "base/codec.h"
 #include "base/mem.h"
 #include "base/status.h"
 #include "store/engine_keyspaces.h"
 #include "store/engine_private.h"
 
-#define STEP_BYTES (8u << 20) /* of rows that a step reads, also within one partition */
-#define ROW_BYTES  128        /* what a row counts beside its own bytes */
+#define STEP_BYTES      (8u << 20)   /* of rows that a step reads, also within one partition */
+#define ROW_BYTES       128          /* what a row counts beside its own bytes */
+#define BLIND_BYTES_MAX (256u << 10) /* of noted row keys, for each keyspace */
 
 struct count_wait {
     struct list_node link;
@@ -47,6 +52,9 @@ struct engine_recount {
     uint64_t rows, live, expiring, bytes, expire_ms; /* found */
     __int128 expire_sum_ms;
     int st;
+    /* A resolve finds the rows of `blind` instead. `since` is then the whole tally. */
+    struct buffer blind;
+    int64_t base_live, base_expiring; /* the tally at its start */
 };
 
 /* --- the tally --- */
@@ -129,6 +137,21 @@ void engine_keyspace_change(struct engine_keyspace *k, size_t key_bytes,
         tally_change(&k->recount->since, key_bytes, before, after);
 }
 
+bool engine_keyspace_blind(struct engine *e, struct engine_keyspace *k, const struct key *key)
+{
+    const struct engine_tally *t = k->recount != NULL ? &k->recount->since : &k->tally;
+    size_t row_bytes = ROW_KEY_PREFIX_BYTES + key->bytes.len;
+    if (k->blind.len == 0)
+        k->blind_sequence = e->sequence;
+    if (t->unknown || e->warm != NULL || k->blind_sequence != e->sequence ||
+        k->blind.len + row_bytes > BLIND_BYTES_MAX)
+        return false;
+    buffer_append_u32(&k->blind, (uint32_t)row_bytes);
+    row_key_encode(&k->blind, key->partition, engine_part(e, key->partition)->pub.generation,
+                   key->keyspace, key->bytes);
+    return true;
+}
+
 static void tally_expired(struct engine_tally *t, uint64_t expire_ms, size_t bytes)
 {
     if (expire_ms <= t->as_of_ms)
@@ -182,10 +205,16 @@ void engine_counts_unknown(struct engine *e)
     }
 }
 
-static bool known(const struct engine *e, const struct engine_keyspace *k)
+/* Whether the tally is exact, apart from the noted blind puts. */
+static bool trusted(const struct engine *e, const struct engine_keyspace *k)
 {
     return !k->tally.unknown && e->now_ms < k->cold_expire_ms && k->tally.live >= 0 &&
            k->tally.expiring >= 0;
+}
+
+static bool known(const struct engine *e, const struct engine_keyspace *k)
+{
+    return trusted(e, k) && k->blind.len == 0;
 }
 
 int engine_count_known(struct engine *e, uint32_t keyspace, uint64_t *ret_keys,
@@ -220,6 +249,7 @@ void engine_count(struct engine *e, struct engine_count *count)
 {
     uint64_t keys, expiring;
     count->impl = NULL;
+    engine_keyspace(e, count->keyspace)->asked = true;
     if (engine_count_known(e, count->keyspace, &keys, &expiring) == 0) {
         count->keys = keys;
         count->keys_expiring = expiring;
@@ -286,13 +316,13 @@ uint64_t engine_keyspace_tree_bytes(struct engine *e, uint32_t keyspace)
 
 /* --- counting anew --- */
 
-static void partition_end(struct engine_recount *r)
+static void range_end(struct engine_recount *r)
 {
     r->engine->tier->ops->iter_close(r->it);
     r->it = NULL;
-    r->partition += r->engine->options.shards;
 }
 
+/* Reads to the end of the step, or to that of the range, which it then ends. */
 static int count_rows(struct engine_recount *r)
 {
     const struct tier_ops *ops = r->engine->tier->ops;
@@ -301,7 +331,7 @@ static int count_rows(struct engine_recount *r)
         struct record record;
         int st = ops->iter_next(r->it, &row, &value);
         if (st == ST_NOTFOUND) {
-            partition_end(r);
+            range_end(r);
             return 0;
         }
         if (st == 0)
@@ -349,6 +379,8 @@ static void recount_run(struct work *work)
             r->st = partition_begin(r, (uint16_t)r->partition);
         if (r->st == 0)
             r->st = count_rows(r);
+        if (r->it == NULL)
+            r->partition += r->engine->options.shards;
     }
 }
 
@@ -371,7 +403,7 @@ static void recount_finished(struct work *work)
         return;
     }
     if (r->it != NULL)
-        partition_end(r);
+        range_end(r);
     e->tier->ops->snapshot_release(e->tier, r->snapshot);
     if (k != NULL) {
         k->recount = NULL;
@@ -424,6 +456,83 @@ static void recount_fail(struct engine *e, struct engine_keyspace *k, int st)
     answer(&k->counts, st, 0, 0);
 }
 
+/* The counts that wait now get its result. */
+static struct engine_recount *recount_create(struct engine *e, struct engine_keyspace *k)
+{
+    struct engine_recount *r = mem_zalloc(sizeof(*r));
+    r->engine = e;
+    r->keyspace = k;
+    r->id = k->id;
+    r->begin_ms = e->now_ms;
+    r->expire_ms = ENGINE_NEVER_MS;
+    list_init(&r->counts);
+    list_splice_back(&r->counts, &k->counts);
+    k->recount = r;
+    k->recount_wanted = false;
+    return r;
+}
+
+static void resolve_run(struct work *work)
+{
+    struct engine_recount *r = container_of(work, struct engine_recount, work);
+    BUFFER_AUTO struct buffer end = {0};
+    for (struct slice left = buffer_slice(&r->blind), row; r->st == 0 && take_sized(&left, &row);) {
+        buffer_clear(&end);
+        buffer_append_slice(&end, row);
+        buffer_append_u8(&end, 0);
+        r->st = r->engine->tier->ops->iter(r->engine->tier, r->snapshot, row, buffer_slice(&end),
+                                           r->flags, &r->it);
+        while (r->st == 0 && r->it != NULL) {
+            r->step_bytes = 0;
+            r->st = count_rows(r);
+        }
+        if (r->it != NULL)
+            range_end(r);
+    }
+}
+
+/* The tally may or may not have a row that had expired. Then, as after an error, all is counted. */
+static void resolve_finished(struct work *work)
+{
+    struct engine_recount *r = container_of(work, struct engine_recount, work);
+    struct engine *e = r->engine;
+    struct engine_keyspace *k = r->keyspace;
+    e->works--;
+    e->tier->ops->snapshot_release(e->tier, r->snapshot);
+    if (k != NULL) {
+        k->recount = NULL;
+        k->resolves = false;
+        if (r->st == 0 && r->expire_ms > r->begin_ms) {
+            k->tally = r->since;
+            k->tally.live -= (int64_t)r->live;
+            k->tally.bytes -= (int64_t)r->bytes;
+            k->tally.expiring -= (int64_t)r->expiring;
+            k->tally.expire_ms -= r->expire_sum_ms;
+            answer(&r->counts, 0, (uint64_t)r->base_live - r->live,
+                   (uint64_t)r->base_expiring - r->expiring);
+        } else {
+            list_splice_back(&k->counts, &r->counts);
+            e->counts_asked = true;
+        }
+    }
+    buffer_free(&r->blind);
+    free(r);
+}
+
+static void resolve_begin(struct engine *e, struct engine_keyspace *k)
+{
+    struct engine_recount *r = recount_create(e, k);
+    r->since = k->tally;
+    r->base_live = k->tally.live;
+    r->base_expiring = k->tally.expiring;
+    r->blind = k->blind;
+    k->blind = (struct buffer){0};
+    k->resolves = k->tally.unknown = true;
+    r->snapshot = e->tier->ops->snapshot(e->tier);
+    r->work = (struct work){.run = resolve_run, .done = resolve_finished, .klass = WORK_FLUSH};
+    engine_submit(e, &r->work);
+}
+
 static void recount_begin(struct engine *e, struct engine_keyspace *k)
 {
     if (e->flush_error < 0 && !status_passes(e->flush_error)) {
@@ -433,18 +542,11 @@ static void recount_begin(struct engine *e, struct engine_keyspace *k)
     bool frozen = engine_freeze(e);
     if (!frozen && e->wrote)
         return; /* no room for another generation: at a later turn */
-    struct engine_recount *r = mem_zalloc(sizeof(*r));
-    r->engine = e;
-    r->keyspace = k;
-    r->id = k->id;
+    struct engine_recount *r = recount_create(e, k);
     r->partition = e->options.shard;
-    r->begin_ms = e->now_ms;
-    r->expire_ms = ENGINE_NEVER_MS;
     r->since.as_of_ms = e->now_ms;
-    list_init(&r->counts);
-    list_splice_back(&r->counts, &k->counts);
-    k->recount = r;
-    k->recount_wanted = false;
+    k->tally.unknown |= k->blind.len > 0;
+    buffer_free(&k->blind);
     r->after = engine_newest(e);
     if (r->after == NULL)
         recount_submit(r);
@@ -466,6 +568,8 @@ void engine_counts_turn(struct engine *e)
         if (known(e, k)) {
             k->recount_wanted = false;
             answer(&k->counts, 0, (uint64_t)k->tally.live, (uint64_t)k->tally.expiring);
+        } else if (trusted(e, k) && k->blind_sequence == e->sequence) {
+            resolve_begin(e, k);
         } else {
             recount_begin(e, k);
         }
@@ -483,6 +587,7 @@ void engine_counts_warm(struct engine *e, uint64_t begin_ms, bool whole)
         if (!whole)
             continue;
         k->tally.unknown = false;
+        buffer_free(&k->blind);
         k->tally.live += k->filled;
         k->tally.bytes += k->filled_bytes;
         k->tally.expiring += k->filled_expiring;
@@ -540,6 +645,7 @@ void engine_keyspace_drop(struct engine *e, uint32_t id)
     if (e->keyspace_last == k)
         e->keyspace_last = NULL;
     list_remove(&k->link);
+    buffer_free(&k->blind);
     engine_tallies_free(k);
     free(k);
 }
@@ -553,6 +659,7 @@ void engine_counts_done(struct engine *e)
         for (struct list_node *wait; (wait = list_pop_front(&k->counts)) != NULL;)
             free(list_entry(wait, struct count_wait, link));
         free(k->recount);
+        buffer_free(&k->blind);
         engine_tallies_free(k);
         free(k);
     }

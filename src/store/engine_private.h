@@ -111,6 +111,10 @@ struct engine_keyspace {
     struct list_head counts;          /* struct count_wait, for the next recount */
     struct engine_part_tally **parts; /* by partition; NULL: it was never counted */
     unsigned parts_count;
+    bool asked;              /* by engine_count(), at least once */
+    bool resolves;           /* `recount` reads only rows that were overwritten unread */
+    struct buffer blind;     /* the sized row keys of those that the tally takes for new keys */
+    uint64_t blind_sequence; /* e->sequence when they were put */
 };
 
 /* Which keyspaces of one half of the ids may have rows in the tier; -1: none. */
@@ -368,6 +372,8 @@ void engine_drops_done(struct engine *e);
 /* Counts. */
 struct engine_keyspace *engine_keyspace(struct engine *e, uint32_t id); /* made when missing */
 struct engine_keyspace *engine_keyspace_find(const struct engine *e, uint32_t id);
+/* At a put over an unknown row. true: the key is noted, and is to be tallied as a new one. */
+bool engine_keyspace_blind(struct engine *e, struct engine_keyspace *k, const struct key *key);
 void engine_keyspace_change(struct engine_keyspace *k, size_t key_bytes,
                             const struct table_before *before, const struct record *after);
 void engine_keyspace_expired(struct engine *e, const struct key *key, const struct record *record,

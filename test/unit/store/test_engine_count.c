@@ -134,6 +134,7 @@ static void test_first_count_fills_the_cache(void **state)
     assert_int_equal(passes, 0);
     fills = 0;
     put(&f, "b", "2"); /* blind: was it there? */
+    flush(&f);
     assert_int_equal(count(&f).count.keys, 2);
     assert_int_equal(fills, 0);
     assert_true(passes > 0);
@@ -477,11 +478,45 @@ static void test_tree_bytes(void **state)
     finish(&f);
 }
 
+/* A recount freezes the table. */
+static void test_blind_puts_are_resolved(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    for (char name[2] = "a"; name[0] <= 'h'; name[0]++)
+        put_value(&f, name, slice_str("1"), name[0] <= 'b' ? f.now_ms + 50000 : 0);
+    flush(&f);
+    restart(&f);
+    assert_int_equal(count(&f).count.keys, 8);
+    uint64_t freezes = engine_freezes(f.e);
+    put(&f, "a", "22");
+    put(&f, "a", "333");
+    erase(&f, "c");
+    erase(&f, "x");
+    put(&f, "y", "1");
+    struct counter c = {.count = {.keyspace = SPACE, .done = counted}};
+    engine_count(f.e, &c.count);
+    turn(&f);
+    erase(&f, "d"); /* while their rows are read */
+    turns_and_work(&f);
+    assert_int_equal(c.calls, 1);
+    assert_int_equal(c.count.keys, 8);
+    assert_int_equal(c.count.keys_expiring, 1);
+    assert_int_equal(count(&f).count.keys, 7);
+    assert_int_equal(engine_keyspace_bytes(f.e, SPACE), 7 * 2 + 2);
+    assert_int_equal(engine_freezes(f.e), freezes);
+    erase(&f, "e");
+    flush(&f); /* the tier no longer has what was deleted */
+    assert_int_equal(count(&f).count.keys, 6);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_count_stays_known),
         cmocka_unit_test(test_count_after_restart),
+        cmocka_unit_test(test_blind_puts_are_resolved),
         cmocka_unit_test(test_expiries_add_up),
         cmocka_unit_test(test_first_count_fills_the_cache),
         cmocka_unit_test(test_count_soon),

@@ -77,6 +77,7 @@ struct count_check {
     struct world *w;
     bool busy, armed;
     uint64_t live, expiring, live_late; /* late: with expired ones that were not deleted */
+    bool resolves;                      /* it corrects the tally, which may have expired keys */
 };
 
 struct world {
@@ -462,11 +463,11 @@ static void counted(struct engine_count *count, int st)
             failed(c->w, "count: %s", status_name(st));
         return;
     }
-    uint64_t most = c->armed ? c->live : c->live_late; /* else the tally had it */
+    uint64_t most = c->armed && !c->resolves ? c->live : c->live_late; /* else the tally had it */
     if (count->keys < c->live || count->keys > most)
         failed(c->w, "count: %llu, wanted %llu to %llu", (unsigned long long)count->keys,
                (unsigned long long)c->live, (unsigned long long)most);
-    else if (c->armed && count->keys_expiring != c->expiring)
+    else if (c->armed && count->keys == c->live && count->keys_expiring != c->expiring)
         failed(c->w, "count: %llu expiring, wanted %llu", (unsigned long long)count->keys_expiring,
                (unsigned long long)c->expiring);
 }
@@ -476,9 +477,12 @@ static void arm_counts(struct world *w)
 {
     for (size_t i = 0; i < COUNTS_MAX; i++) {
         struct count_check *c = &w->counts[i];
-        if (!c->busy || c->armed)
+        if (!c->busy)
             continue;
         struct engine_keyspace *k = engine_keyspace(w->e, c->count.keyspace);
+        if (c->armed && (!c->resolves || k->resolves)) /* else it was left to a recount */
+            continue;
+        c->resolves = k->resolves;
         c->armed = k->recount != NULL && list_empty(&k->counts);
     }
 }
