@@ -177,7 +177,8 @@ static void fetch(struct engine *e, const struct key *key, struct engine_wait *w
         e->fetches_open++;
         list_push_back(&e->fetches_waiting, &f->link);
     }
-    f->key.header_only &= key->header_only;
+    if (!ahead) /* a long value is not read for a command that has not asked yet */
+        f->key.header_only &= key->header_only;
     list_push_back(&f->waits, &wait->link);
     hand_over(e);
 }

@@ -1,5 +1,6 @@
 /* Headers of long strings: enough for a read with header_only, and cold to every other read. */
 #include "store/cold_keys.h"
+#include "store/engine_ahead.h"
 #include "store/engine_fixture.h"
 
 #define LONG_BYTES 100000
@@ -235,6 +236,22 @@ static void test_cold_keys_keep_the_greater_need(void **state)
     cold_keys_clear(&list);
 }
 
+static void test_read_ahead_joins_a_header_fetch(void **state)
+{
+    struct fixture f;
+    struct record r;
+    struct waiter first = {.wait.done = woken}, second = {.wait.done = woken};
+    const struct key header = header_of("a"), whole = key_in(SPACE, "a");
+    begin(&f, 0);
+    engine_fetch_ahead(f.e, &header, &first.wait);
+    engine_fetch_ahead(f.e, &whole, &second.wait);
+    work_later_all(&f.later);
+    assert_int_equal(first.calls + second.calls, 2);
+    expect_header(&f, 0);
+    assert_int_equal(get(&f, "a", &r), ST_COLD);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -242,6 +259,7 @@ int main(void)
         cmocka_unit_test(test_inline_reads),
         cmocka_unit_test(test_only_long_strings_are_cut),
         cmocka_unit_test(test_reader_joins_a_header_fetch),
+        cmocka_unit_test(test_read_ahead_joins_a_header_fetch),
         cmocka_unit_test(test_key_outlives_its_header),
         cmocka_unit_test(test_key_is_counted_once),
         cmocka_unit_test(test_put_replaces_a_header),
