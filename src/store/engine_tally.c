@@ -106,11 +106,10 @@ int engine_tally_keys(struct engine *e, uint32_t keyspace, uint16_t partition, u
 void engine_tally_page_begin(struct engine *e, const struct engine_scan *scan, uint64_t now_ms)
 {
     struct engine_part_tally *t = make(e, scan->keyspace, (unsigned)scan->partition);
-    if (t->scan == NULL && !scan->has_start)
+    const struct engine_part *part = engine_part(e, (uint16_t)scan->partition);
+    if (t->scan == NULL && !scan->has_start && !part->forgetting) /* else old rows are still seen */
         *t = (struct engine_part_tally){
-            .until_ms = ENGINE_NEVER_MS,
-            .generation = engine_part(e, (uint16_t)scan->partition)->pub.generation,
-            .scan = scan};
+            .until_ms = ENGINE_NEVER_MS, .generation = part->pub.generation, .scan = scan};
     if (t->scan != scan)
         return;
     t->judged_ms = now_ms;
