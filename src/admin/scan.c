@@ -84,6 +84,7 @@ struct gather {
     unsigned partition;
     unsigned span; /* partitions asked at once */
     bool has_key;  /* go on behind the key at bytes[len] */
+    bool at_dead;  /* its row is deleted or expired */
     size_t key_len;
 
     uint64_t count;
@@ -336,6 +337,7 @@ static bool advance(struct call *c, const struct call_rows *rows)
     if (rows->more) {
         g->partition = g->home ? 0 : rows->partition;
         g->span = 1;
+        g->at_dead = rows->rows[rows->count - 1].type == ENGINE_ROW_DEAD;
         gather_go_on_behind(c, rows->rows[rows->count - 1].key);
         return true;
     }
@@ -389,12 +391,12 @@ static void take_rows(struct call *c, struct call_rows *rows)
 }
 
 /* Whether the call has looked at enough rows, and a cursor can name the place behind them. */
-static bool has_enough(struct call *c, const struct call_rows *rows)
+static bool has_enough(struct call *c)
 {
     const struct gather *g = gather_of(c);
     if (!g->met_dead || g->rows_left == 0)
         return g->rows_left == 0;
-    if (!g->has_key || rows->rows[rows->count - 1].type != ENGINE_ROW_DEAD)
+    if (!g->has_key || !g->at_dead)
         return true;
     return (g->home || !c->front->clustered) && g->key_len <= SCAN_CURSORS_KEY_BYTES;
 }
@@ -431,7 +433,7 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
         if (!g->scan && g->measured_bytes + g->len > KEYS_REPLY_BYTES_MAX) {
             g->finished = true;
             reply_scan_error(c, ST_LIMIT);
-        } else if (!advance(c, &taken) || has_enough(c, &taken)) {
+        } else if (!advance(c, &taken) || has_enough(c)) {
             finish(c);
         } else if (gather_of(c)->pass == PASS_TRY && gather_of(c)->len > gather_of(c)->try_bytes) {
             begin_pass(c, PASS_MEASURE);
@@ -484,7 +486,9 @@ static void scan_reply(struct call *c)
             position.key_hash = scan_key_hash(c->node->partitions, key);
         next = g->home ? scan_cursor_of_home(c->db, key)
                        : scan_cursor_write(c->node->partitions, &position);
-        if (g->has_key)
+        if (g->has_key && g->at_dead)
+            scan_cursors_keep_dead(scan_cursors_of(c->front), next, key);
+        else if (g->has_key)
             scan_cursors_keep(scan_cursors_of(c->front), next, key);
     }
     reply_cursor(c, next);

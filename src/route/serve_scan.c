@@ -76,9 +76,14 @@ static bool scan_late(const struct serve_item *i)
     return false;
 }
 
-static void cursor_keep(const struct serve_item *i, struct slice key)
+static void cursor_keep(const struct serve_item *i, const struct engine_row *row)
 {
-    scan_cursors_keep(scan_cursors_of(i->batch->front), scan_cursor_of_home(i->scan->db, key), key);
+    struct scan_cursors *kept = scan_cursors_of(i->batch->front);
+    uint64_t cursor = scan_cursor_of_home(i->scan->db, row->key);
+    if (row->type == ENGINE_ROW_DEAD)
+        scan_cursors_keep_dead(kept, cursor, row->key);
+    else
+        scan_cursors_keep(kept, cursor, row->key);
 }
 
 static void cursor_resume(struct item_scan *x, uint64_t cursor)
@@ -111,7 +116,7 @@ static void scan_result(struct serve_item *i, int st)
             buffer_append_u32(out, 0);
         }
         if (i->scan->has_cursor && count > 0 && scan->more)
-            cursor_keep(i, scan->rows[count - 1].key);
+            cursor_keep(i, &scan->rows[count - 1]);
         for (uint64_t n = 0; n < count; n++) {
             const struct engine_row *row = &scan->rows[n];
             struct slice type = slice_make(&row->type, row->type != 0);

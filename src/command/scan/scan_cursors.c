@@ -24,6 +24,7 @@ struct kept {
 struct scan_cursors {
     atomic_flag lock; /* held for a copy of a key */
     struct kept of_clients[SCAN_CURSORS_KEPT], of_scripts[SCAN_CURSORS_KEPT];
+    struct kept of_dead[SCAN_CURSORS_KEPT];
 };
 
 /* --- numbers --- */
@@ -91,6 +92,7 @@ void scan_cursors_destroy(struct scan_cursors *t)
     for (unsigned i = 0; t != NULL && i < SCAN_CURSORS_KEPT; i++) {
         buffer_free(&t->of_clients[i].key);
         buffer_free(&t->of_scripts[i].key);
+        buffer_free(&t->of_dead[i].key);
     }
     free(t);
 }
@@ -142,6 +144,11 @@ void scan_cursors_keep_for_script(struct scan_cursors *t, uint64_t cursor, struc
     keep(t, t->of_scripts, cursor, key);
 }
 
+void scan_cursors_keep_dead(struct scan_cursors *t, uint64_t cursor, struct slice key)
+{
+    keep(t, t->of_dead, cursor, key);
+}
+
 static bool find(struct scan_cursors *t, struct kept *places, uint64_t cursor, struct buffer *key)
 {
     const struct kept *kept = lock_place(t, places, cursor);
@@ -154,5 +161,6 @@ static bool find(struct scan_cursors *t, struct kept *places, uint64_t cursor, s
 
 bool scan_cursors_find(struct scan_cursors *t, uint64_t cursor, struct buffer *key)
 {
-    return find(t, t->of_clients, cursor, key) || find(t, t->of_scripts, cursor, key);
+    return find(t, t->of_clients, cursor, key) || find(t, t->of_scripts, cursor, key) ||
+           find(t, t->of_dead, cursor, key);
 }

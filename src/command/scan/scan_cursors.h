@@ -51,5 +51,7 @@ void scan_cursors_keep(struct scan_cursors *t, uint64_t cursor, struct slice key
 /* Scripts have places of their own. They can't look for a lost key, and may rest for minutes
  * between two pages, in which a client's scan would evict it. */
 void scan_cursors_keep_for_script(struct scan_cursors *t, uint64_t cursor, struct slice key);
+/* So have cursors at a deleted or expired row, which no search by hash finds. */
+void scan_cursors_keep_dead(struct scan_cursors *t, uint64_t cursor, struct slice key);
 /* Appends the key to *key; false: it is not kept. */
 bool scan_cursors_find(struct scan_cursors *t, uint64_t cursor, struct buffer *key);

@@ -62,9 +62,11 @@ static void test_keys_kept(void **state)
     assert_true(slice_equal(buffer_slice(&key), slice_str("a key")));
     assert_false(scan_cursors_find(t, 6, &key));
     scan_cursors_keep_for_script(t, 8, slice_str("a script's key"));
+    scan_cursors_keep_dead(t, 9, slice_str("a dead row's key"));
     for (uint64_t i = 100; i < 100 + 20 * SCAN_CURSORS_KEPT; i++)
         scan_cursors_keep(t, i, slice_str("another"));
     assert_true(scan_cursors_find(t, 8, &key));
+    assert_true(scan_cursors_find(t, 9, &key));
     assert_false(scan_cursors_find(t, 5, &key));
     static const uint8_t text[SCAN_CURSORS_KEY_BYTES + 1];
     scan_cursors_keep(t, 7, slice_make(text, sizeof(text)));
