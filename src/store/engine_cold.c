@@ -12,7 +12,6 @@
 
 #define CHUNK_ROWS_MAX   256u
 #define CHUNK_BYTES_MAX  (64u << 10) /* a chunk ends behind the row that reaches it */
-#define ONCE_ROWS        10000u      /* scans of more rows don't fill the tier's cache */
 #define CANCEL_ROWS_MASK 1023u       /* how often a long run of dead rows looks for a cancel */
 #define TIDY_PAUSE_MS    500u        /* between two times that compaction is sent for, and ... */
 #define TIDY_BYTES_MS    10000u      /* ... more the more it may have to write: 10 MB a second */
@@ -219,7 +218,7 @@ static int cold_open(struct cold *c)
     row_key_encode(&low, parts[0].partition, 0, 0, none);
     row_key_encode(&high, (uint16_t)(parts[s->parts_count - 1].partition + 1), 0, 0, none);
     unsigned flags = (s->ask.reverse ? TIER_ITER_REVERSE : 0) |
-                     (s->ask.limit_rows > ONCE_ROWS ? TIER_ITER_ONCE : 0);
+                     (s->ask.limit_rows > SCAN_ONCE_ROWS ? TIER_ITER_ONCE : 0);
     int st = s->e->tier->ops->iter(s->e->tier, s->snapshot, buffer_slice(&low), buffer_slice(&high),
                                    flags, &c->it);
     if (st != 0)
@@ -251,24 +250,31 @@ static void cold_close(struct cold *c)
 
 /* Whoever takes the first key and deletes it again and again leaves a run of dead rows, and each
  * scan reads it all. Not every time: they may have to stay for some minutes (tier_policy). */
+bool scan_tidy_due(const struct scan_impl *s, uint64_t dead, unsigned shares)
+{
+    uint64_t now_ms = s->ask.now_ms;
+    struct tier_stats stats;
+    if (dead < SCAN_DEAD_ROWS || now_ms < __atomic_load_n(&s->e->tidy_ms, __ATOMIC_RELAXED))
+        return false;
+    s->e->tier->ops->stats(s->e->tier, &stats);
+    if (!scan_dead_many(dead, s->count, stats.disk_bytes / shares))
+        return false;
+    uint64_t pause_ms = TIDY_PAUSE_MS + stats.disk_bytes / TIDY_BYTES_MS;
+    __atomic_store_n(&s->e->tidy_ms, now_ms + pause_ms, __ATOMIC_RELAXED);
+    return true;
+}
+
 static void tidy(const struct cold *c)
 {
     const struct scan_impl *s = c->s;
-    const struct tier_ops *ops = s->e->tier->ops;
-    uint64_t now_ms = s->ask.now_ms;
-    struct tier_stats stats;
-    if (c->dead < SCAN_DEAD_ROWS || now_ms < __atomic_load_n(&s->e->tidy_ms, __ATOMIC_RELAXED))
+    if (!scan_tidy_due(s, c->dead, 1))
         return;
-    ops->stats(s->e->tier, &stats);
-    if (!scan_dead_many(c->dead, s->count, stats.disk_bytes))
-        return;
-    uint64_t pause_ms = TIDY_PAUSE_MS + stats.disk_bytes / TIDY_BYTES_MS;
-    __atomic_store_n(&s->e->tidy_ms, now_ms + pause_ms, __ATOMIC_RELAXED);
     BUFFER_AUTO struct buffer low = {0}, high = {0};
     const struct slice none = slice_make(NULL, 0);
     row_key_encode(&low, s->parts[0].partition, 0, 0, none);
     row_key_encode(&high, (uint16_t)(s->parts[s->parts_count - 1].partition + 1), 0, 0, none);
-    ops->tidy(s->e->tier, &(struct tier_range){buffer_slice(&low), buffer_slice(&high)});
+    s->e->tier->ops->tidy(s->e->tier,
+                          &(struct tier_range){buffer_slice(&low), buffer_slice(&high)});
 }
 
 int scan_cold(struct scan_impl *s)

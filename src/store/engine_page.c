@@ -5,10 +5,6 @@
 #include "base/status.h"
 #include "store/engine_scan.h"
 
-#define ONCE_ROWS     10000u /* scans of more rows don't fill the tier's cache */
-#define TIDY_PAUSE_MS 500u   /* between two requests for a compaction, and ... */
-#define TIDY_BYTES_MS 10000u /* ... one more millisecond for so many bytes of the tier */
-
 struct page {
     struct scan_impl *s;
     struct tier_iter *it; /* NULL: the tier has no rows of the partition */
@@ -47,7 +43,7 @@ static int cold_open(struct page *p)
     row_key_encode(&p->end, part->partition, part->generation, s->ask.keyspace + 1, none);
     int st = s->e->tier->ops->iter(s->e->tier, s->snapshot, buffer_slice(&p->start),
                                    buffer_slice(&p->end),
-                                   s->ask.limit_rows > ONCE_ROWS ? TIER_ITER_ONCE : 0, &p->it);
+                                   s->ask.limit_rows > SCAN_ONCE_ROWS ? TIER_ITER_ONCE : 0, &p->it);
     return st != 0 ? st : cold_next(p);
 }
 
@@ -69,15 +65,8 @@ static void tidy(struct page *p)
 {
     const struct scan_impl *s = p->s;
     struct tier *tier = s->e->tier;
-    struct tier_stats stats;
-    if (p->cold_dead < SCAN_DEAD_ROWS || s->parts->keeps ||
-        s->ask.now_ms < __atomic_load_n(&s->e->tidy_ms, __ATOMIC_RELAXED))
+    if (s->parts->keeps || !scan_tidy_due(s, p->cold_dead, s->e->options.partitions))
         return;
-    tier->ops->stats(tier, &stats);
-    if (!scan_dead_many(p->cold_dead, s->count, stats.disk_bytes / s->e->options.partitions))
-        return;
-    uint64_t pause_ms = TIDY_PAUSE_MS + stats.disk_bytes / TIDY_BYTES_MS;
-    __atomic_store_n(&s->e->tidy_ms, s->ask.now_ms + pause_ms, __ATOMIC_RELAXED);
     struct slice first = slice_make(p->start.data, ROW_KEY_PREFIX_BYTES);
     tier->ops->tidy(tier, &(struct tier_range){first, buffer_slice(&p->end)});
 }

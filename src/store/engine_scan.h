@@ -54,7 +54,8 @@ struct scan_impl {
 /* Dead rows that a scan goes past are cleared away when that costs less than this for each: bytes
  * of others to be written anew. */
 #define SCAN_DEAD_BYTES 16384u
-#define SCAN_DEAD_ROWS  4096u /* fewer are nobody's concern */
+#define SCAN_ONCE_ROWS  10000u /* scans of more rows don't fill the tier's cache */
+#define SCAN_DEAD_ROWS  4096u  /* fewer are nobody's concern */
 
 static inline bool scan_dead_many(uint64_t dead, uint64_t live, uint64_t bytes)
 {
@@ -69,3 +70,6 @@ int scan_add(struct scan_impl *s, const struct engine_row *found);
 int scan_cold(struct scan_impl *s);
 /* The same with dead_max. */
 int scan_page(struct scan_impl *s);
+/* Whether a scan that read so many dead rows is to request a compaction now. It has seen one of
+ * `shares` equal parts of the tier. A true result delays the next one. */
+bool scan_tidy_due(const struct scan_impl *s, uint64_t dead, unsigned shares);
