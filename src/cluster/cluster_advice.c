@@ -265,7 +265,8 @@ static void steps_recovery(const struct cluster_facts *f, struct cluster_health 
             continue;
         if (n->kind == RECOVERY_NO_COPY)
             add_step(h, n->node,
-                     "restore a backup, and keep the data directories until then: no node has a "
+                     "restore a backup into a new cluster, and keep the data directories until "
+                     "then: no node has a "
                      "whole copy of rows that are damaged on node %s",
                      name);
         else if (n->kind == RECOVERY_OLD_BUILD)

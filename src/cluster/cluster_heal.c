@@ -52,24 +52,35 @@ static int owner_at(const struct shard *s, unsigned place, uint64_t node)
     return -1;
 }
 
-bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node)
+/* Returns NULL if nothing was heard of that other owner. A move changes the owners' positions. */
+static const struct node_said *said_of(const struct shard *s, unsigned place, uint64_t node)
 {
     int at = node != s->view->self ? owner_at(s, place, node) : -1;
-    return at >= 0 && is_recent(s, DAMAGE_GET(s->node->parts[place].heal.damaged_us[at]));
+    const struct node_said *said = at >= 0 ? &s->node->parts[place].heal.said[at] : NULL;
+    return said != NULL && DAMAGE_GET(said->node) == node ? said : NULL;
+}
+
+bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node)
+{
+    const struct node_said *said = said_of(s, place, node);
+    return said != NULL && is_recent(s, DAMAGE_GET(said->damaged_us));
 }
 
 bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node)
 {
-    int at = node != s->view->self ? owner_at(s, place, node) : -1;
-    return at >= 0 && is_recent(s, DAMAGE_GET(s->node->parts[place].heal.unfit_us[at]));
+    const struct node_said *said = said_of(s, place, node);
+    return said != NULL && is_recent(s, DAMAGE_GET(said->unfit_us));
 }
 
-/* An owner that only a damaged leader's snapshot could update has no usable copy either. */
-static void note_outdated(const struct shard *s, unsigned place, uint64_t node)
+static void note_unfit(const struct shard *s, unsigned place, uint64_t node, bool damaged)
 {
     int at = owner_at(s, place, node);
-    if (at >= 0)
-        DAMAGE_SET(s->node->parts[place].heal.damaged_us[at], s->now_us);
+    if (at < 0)
+        return;
+    struct node_said *said = &s->node->parts[place].heal.said[at];
+    DAMAGE_SET(said->damaged_us, damaged ? s->now_us : 0);
+    DAMAGE_SET(said->unfit_us, s->now_us);
+    DAMAGE_SET(said->node, node);
 }
 
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
@@ -80,17 +91,14 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
         return;
     unsigned place = bytes_get_u16(body.data + 1);
     struct node_heal *heal = &s->node->parts[place].heal;
-    int at = owner_at(s, place, from);
-    if (at >= 0 && (body.data[0] == DAMAGED || body.data[0] == BEHIND)) {
-        DAMAGE_SET(heal->damaged_us[at], body.data[0] == DAMAGED ? s->now_us : 0);
-        DAMAGE_SET(heal->unfit_us[at], s->now_us);
-    }
+    if (body.data[0] == DAMAGED || body.data[0] == BEHIND)
+        note_unfit(s, place, from, body.data[0] == DAMAGED);
     if (body.data[0] == DAMAGED &&
         (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
-    } else if (body.data[0] == OUTDATED && at >= 0) {
-        note_outdated(s, place, bytes_get_u64(body.data + 3));
+    } else if (body.data[0] == OUTDATED && owner_at(s, place, from) >= 0) {
+        note_unfit(s, place, bytes_get_u64(body.data + 3), true);
     } else if (body.data[0] == SOUND) {
         DAMAGE_SET(heal->sound_node, from);
         DAMAGE_SET(heal->sound_epoch, bytes_get_u64(body.data + 3));
@@ -193,7 +201,7 @@ static void hand_over(struct cluster_shard *cs, struct group *g, const struct ri
     for (unsigned i = 0; i < row->owners.count; i++) {
         const struct ring_replica *r = &row->owners.list[i];
         if (group_needs_snapshot(g, r->id)) {
-            note_outdated(s, group_id(g), r->node);
+            note_unfit(s, group_id(g), r->node, true);
             tell(s, OUTDATED, group_id(g), row, r->node);
         }
         any_whole |= may_be_whole(s, g, r->node);

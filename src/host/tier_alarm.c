@@ -154,17 +154,21 @@ void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node 
     pthread_mutex_unlock(&a->lock);
 }
 
-void tier_alarm_explain(struct tier_alarm *a, char *error, size_t bytes)
+void tier_alarm_explain(struct tier_alarm *a, bool member, char *error, size_t bytes)
 {
     size_t len = strlen(error);
     pthread_mutex_lock(&a->lock);
     if (a->st != 0 && strstr(error, a->first) == NULL)
         len += (size_t)snprintf(error + len, bytes - len, ". The cold tier: %s", a->first);
     if (a->st == ST_CORRUPT && len < bytes)
-        snprintf(error + len, bytes - len,
-                 ". It is damaged, and nothing was changed. Restore a snapshot into a new "
-                 "directory: torc restore SNAPSHOT DIRECTORY. By default snapshots are hard links "
-                 "to the same files, and are damaged with them: then use a copy from another "
-                 "disk, or a backup");
+        snprintf(
+            error + len, bytes - len,
+            ". It is damaged, and nothing was changed. Restore a snapshot into a new "
+            "directory: torc restore SNAPSHOT DIRECTORY. By default snapshots are hard links "
+            "to the same files, and are damaged with them: then use a copy from another "
+            "disk, or a backup%s",
+            member ? ". This node is a cluster member. If the others have a majority and its data, "
+                     "instead remove it there, and let it join again with an empty data directory"
+                   : "");
     pthread_mutex_unlock(&a->lock);
 }

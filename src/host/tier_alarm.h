@@ -46,4 +46,4 @@ void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node 
 bool tier_alarm_look(struct tier_alarm *a, struct tier *tier, bool flush_damaged);
 /* The start failed with `error` (at most `bytes` long): adds what the tier said about it, and what
  * can be done. Nothing when it said nothing. */
-void tier_alarm_explain(struct tier_alarm *a, char *error, size_t bytes);
+void tier_alarm_explain(struct tier_alarm *a, bool member, char *error, size_t bytes);

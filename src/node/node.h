@@ -107,7 +107,9 @@ struct node_part {
     uint64_t due_ms, due_term;
     struct node_heal {                                        /* cluster/cluster_heal.c */
         uint64_t asked_us, sound_us, sound_node, sound_epoch; /* the other owners' last messages */
-        uint64_t damaged_us[RING_REPLICAS_MAX], unfit_us[RING_REPLICAS_MAX]; /* by owner */
+        struct node_said {
+            uint64_t node, damaged_us, unfit_us;
+        } said[RING_REPLICAS_MAX];           /* by the owner's position when it was heard */
         uint64_t step_us, lead_us, leave_us; /* of its shard alone, as is: */
         bool damaged;
     } heal;

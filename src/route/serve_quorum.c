@@ -176,6 +176,14 @@ static void on_rows(struct cold_rows *rows, int st)
     i->rounds += st < 0;
     i->state = ITEM_WAITS; /* the item starts again */
     serve_quorum_free(i);
+    if (st == ST_CORRUPT) {
+        const struct ring_row *row =
+            cluster_view_row(i->batch->front->reach->view, i->request.partition);
+        if (i->request.kind != SERVE_LOCAL && row != NULL && row->owners.count > 1)
+            elsewhere(i);
+        else
+            serve_refuse(i, "ERR this replica of the key is in a damaged file: see torc status");
+    }
     serve_advance(i->batch);
 }
 

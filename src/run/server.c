@@ -457,7 +457,8 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     if (st == 0 && server->durable && (st = server_watch_start(server)) < 0)
         snprintf(error, CONFIG_ERROR_BYTES, "can't start threads: %s", status_text(st));
     if (st < 0) {
-        tier_alarm_explain(&server->alarm, error, CONFIG_ERROR_BYTES);
+        tier_alarm_explain(&server->alarm, datadir_cluster(&server->dir) != 0, error,
+                           CONFIG_ERROR_BYTES);
         server_free(server);
         return st;
     }

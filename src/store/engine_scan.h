@@ -51,11 +51,12 @@ struct scan_impl {
     size_t room;
 };
 
+#define SCAN_ONCE_ROWS 10000u /* scans of more rows don't fill the tier's cache */
+
 /* Dead rows that a scan goes past are cleared away when that costs less than this for each: bytes
  * of others to be written anew. */
 #define SCAN_DEAD_BYTES 16384u
-#define SCAN_ONCE_ROWS  10000u /* scans of more rows don't fill the tier's cache */
-#define SCAN_DEAD_ROWS  4096u  /* fewer are nobody's concern */
+#define SCAN_DEAD_ROWS  4096u /* fewer are nobody's concern */
 
 static inline bool scan_dead_many(uint64_t dead, uint64_t live, uint64_t bytes)
 {
