@@ -504,6 +504,7 @@ int datadir_open(const struct settings *s, const struct config_sizes *sizes,
         st = life_load(&dir, s, error);
     if (st == 0)
         st = anew_load(&dir, s, error);
+    ret_dir->identity = dir.identity;
     if (st < 0)
         datadir_close(&dir);
     else

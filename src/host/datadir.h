@@ -56,7 +56,7 @@ struct datadir {
 bool datadir_exists(const char *path);
 
 /* Locks, reads or makes the identity, opens the cold tier. `cold_files`: so many files of it may
- * stay open; 0: any number. */
+ * stay open; 0: any number. A failure sets only ret_dir->identity, as far as it was read. */
 int datadir_open(const struct settings *s, const struct config_sizes *sizes,
                  struct tier_policy policy, unsigned cold_files, struct datadir *ret_dir,
                  char error[DATADIR_ERROR_BYTES]);
