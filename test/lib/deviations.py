@@ -67,9 +67,12 @@ class Deviation:
         self.rare = entry.get("rare", False)
         self.peer = re.compile(entry.get("peer", ""))
         self.normaliser = entry.get("normaliser")
+        self.sorts_maps = entry.get("sorts_maps", False)  # the pairs of RESP3 maps may come in any order
         self.used = 0
 
     def allows(self, command, redis, torc):
+        if self.sorts_maps and self.match_command.search(command):
+            redis, torc = map(normalise.sorted_maps, (redis, torc))
         if self.only and not normalise.equal(self.only.sub(rb"\1", redis), self.only.sub(rb"\1", torc)):
             return False
         if self.normaliser and not normalise.equal(redis, torc, self.normaliser):

@@ -77,6 +77,13 @@ def maps(redis, torc, _):
         return False
 
 
+def sorted_maps(raw):
+    try:
+        return _sort_maps(raw, 0)[0]
+    except Incomplete:  # a closed connection
+        return raw
+
+
 def _sort_maps(raw, at):
     """Returns the reply at that offset, and the offset behind it."""
     end = parse(raw, at)[1]
