@@ -98,7 +98,7 @@ static void attempt_over(struct begin *x)
 {
     struct env *env = x->front->shard->env;
     uint64_t now_us = front_now_us(x->front);
-    if (!x->final && !x->once && now_us < x->due_us) {
+    if (!x->final && !x->once && now_us < x->due_us && !x->front->reach->view->removed) {
         x->timer.fire = attempt;
         env->ops->timer(env, &x->timer, now_us + TRY_AGAIN_US);
         return;
@@ -366,7 +366,7 @@ static void look_view(struct env_timer *timer)
     reach_look(f);
     const struct cluster_state *now = f->reach->view->state;
     bool known = cluster_state_epoch(now) >= x->epoch;
-    if (!known && !x->final && front_now_us(f) < x->due_us) {
+    if (!known && !x->final && front_now_us(f) < x->due_us && !f->reach->view->removed) {
         env->ops->timer(env, timer, front_now_us(f) + VIEW_WAIT_US);
         return;
     }

@@ -236,7 +236,7 @@ static void flush_look(struct env_timer *timer)
     reach_look(f);
     if (cluster_state_epoch(f->reach->view->state) >= x->epoch)
         flush_close(x);
-    else if (front_now_us(f) >= x->due_us)
+    else if (front_now_us(f) >= x->due_us || f->reach->view->removed)
         flush_fail(x, UNCONFIRMED_TEXT);
     else
         f->shard->env->ops->timer(f->shard->env, timer, front_now_us(f) + VIEW_WAIT_US);

@@ -218,6 +218,12 @@ static void give_up(struct route *r, uint64_t now_us)
 
 static void tick(struct route *r, uint64_t now_us)
 {
+    /* A node that was removed finds no leader any more. Answers that are on their way still come.
+     */
+    if (unlikely(r->reach->view->removed) && now_us < r->due_us) {
+        r->due_us = now_us;
+        r->last_us = now_us + WORD_US;
+    }
     if (now_us >= r->due_us)
         give_up(r, now_us);
     for (unsigned n = 0; n < route_item_count(r); n++)

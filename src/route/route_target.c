@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "command/front_state.h"
+#include "command/session_state.h"
 #include "group/groups.h"
 #include "route/excuse.h"
 #include "route/reach.h"
@@ -271,6 +272,10 @@ void route_error(const struct reach *reach, uint16_t partition, enum route_outco
     name_partition(reach->view, partition, where);
     switch (outcome) {
     case ROUTE_UNREACHED:
+        if (reach->view->removed) {
+            snprintf(text, sizeof(text), "CLUSTERDOWN " REMOVED_TEXT);
+            break;
+        }
         if (route_is_quorum(reach, partition)) {
             snprintf(text, sizeof(text),
                      "CLUSTERDOWN %s has no replica that %s: the command was not carried out%s",

@@ -59,7 +59,7 @@ void txn_settle_done(struct txn *t)
 
 static bool over_due(const struct txn *t)
 {
-    return front_now_us(t->front) >= t->due_us;
+    return front_now_us(t->front) >= t->due_us || t->front->reach->view->removed;
 }
 
 static void release(struct txn *t)
