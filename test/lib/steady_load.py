@@ -13,6 +13,7 @@ from resp import Closed, ErrorReply
 from tallies import ACCOUNTS, Tally, Teller, check_balance
 
 CATCH_UP_S = 1  # of the steps that a wait has delayed, a client makes up for so many
+RETRY_S = 0.05
 NOISE = random.Random(0).randbytes(1 << 22)  # values are parts of it, and so can't be compressed
 
 
@@ -61,8 +62,10 @@ class Steady(Tally):
 
     def step(self, conn):
         now = time.monotonic()
-        self.due = max(self.due + self.interval_s, now - CATCH_UP_S)
-        if self.ending.wait(self.due - now):
+        if not self.waiting_since:
+            self.due = max(self.due + self.interval_s, now - CATCH_UP_S)
+        # The pause before another attempt counts as waiting, so it does not follow the pace.
+        if self.ending.wait(RETRY_S if self.waiting_since else self.due - now):
             return
         number, errors = len(self.began), len(self.errors)
         self.began.append(time.monotonic())
