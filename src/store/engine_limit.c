@@ -6,6 +6,7 @@
 #define SLACK_PART      32
 #define COLD_KEYS_PART  32 /* the cold-key filter may use up to 1/32 of the cache */
 #define NEVER_LENT_PART 8
+#define POOL_LOAN_PART  2 /* of the cache */
 #define ROW_BYTES_MIN   40
 #define ROW_SORT_BYTES  16 /* what a flush needs for each row */
 #define EVICT_LAG_BYTES (UINT64_C(2) * TABLE_CHUNK_BYTES)
@@ -123,12 +124,13 @@ static void cache_yield(struct engine *e)
     uint64_t unflushed = engine_unflushed_bytes(e), table_bytes = e->options.table_bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
     l->table_bytes = table_bytes;
-    if (l->pooled && l->lent_bytes == 0) {
+    if (l->pooled && l->lent_bytes <= e->options.cache_bytes / POOL_LOAN_PART) {
         table_bytes = unflushed;
-        cache_bytes = less(pool_divide(e, table.records, indexes), unflushed);
+        cache_bytes = less(pool_divide(e, table.records, indexes + l->lent_bytes), unflushed);
+    } else {
+        uint64_t kept_bytes = cache_bytes / NEVER_LENT_PART;
+        cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, l->lent_bytes);
     }
-    uint64_t kept_bytes = cache_bytes / NEVER_LENT_PART;
-    cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, l->lent_bytes);
     table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would disable the cache */
     table_spare_limit(e->table, table_bytes + cache_bytes);
 

@@ -21,7 +21,8 @@ void engine_saturate(struct engine *e);
 /* The cache evicts nothing, and may exceed its size, until each call with true has had one with
  * false. */
 void engine_cache_keep(struct engine *e, bool keep);
-/* If its size is strict, the cache leaves this much of it unused, but at most seven eighths. */
+/* If its size is strict, the cache leaves this much of it unused, but at most seven eighths.
+ * A loan of more than half of the cache suspends the pool. */
 void engine_cache_lend(struct engine *e, uint64_t bytes);
 /* The length of the longest value that was put since the last call. */
 uint64_t engine_take_longest(struct engine *e);

@@ -76,11 +76,28 @@ static void test_table_borrows_while_the_pool_is_extended(void **state)
     finish(&f);
 }
 
+static void test_a_small_loan_comes_out_of_the_pool(void **state)
+{
+    struct fixture f;
+    begin(&f, 0);
+    engine_cache_lend(f.e, 4 * MIB);
+    for (unsigned i = 0; i < 6; i++) {
+        write_mib(&f, 6, 500);
+        settle(&f);
+    }
+    assert_in_range(used_mib(&f), 25, 28);
+    engine_cache_lend(f.e, 10 * MIB);
+    settle(&f);
+    assert_in_range(used_mib(&f), 3, 7);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_cache_uses_what_the_table_leaves),
         cmocka_unit_test(test_table_borrows_while_the_pool_is_extended),
+        cmocka_unit_test(test_a_small_loan_comes_out_of_the_pool),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
