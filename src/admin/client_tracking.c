@@ -1,5 +1,7 @@
 /* CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO, with the errors of Redis.
  * command/tracking/README.md describes what they switch on. */
+#include <stdlib.h>
+
 #include "acl/user.h"
 #include "base/mem.h"
 #include "call/handlers.h"
@@ -7,6 +9,7 @@
 #include "command/admin.h"
 #include "command/admit.h"
 #include "command/tracking/tracker.h"
+#include "node/shares.h"
 #include "wire/version.h"
 
 #define SWITCH_TEXT \
@@ -156,6 +159,12 @@ static bool join_prefixes(struct call *c, const struct arguments *a, struct pref
     int st = a->prefix_count == 0 ? prefixes_join(&(struct prefixes){0}, &any, 1, &o, ret_joined)
                                   : prefixes_join(&c->session->tracker->prefixes, a->prefixes,
                                                   a->prefix_count, &o, ret_joined);
+    if (st == 0 &&
+        !shares_may_keep(c->node, c->session->tracker->prefixes.bytes, ret_joined->bytes)) {
+        free(ret_joined->sorted);
+        reply_error(c, SHARES_KEPT_TEXT);
+        return false;
+    }
     if (st == ST_LIMIT)
         reply_error(c, "ERR the prefixes of a client may take %u bytes: use fewer or shorter ones",
                     PREFIXES_BYTES_MAX);

@@ -1,8 +1,9 @@
 /* Threads and memory for a machine, where the settings leave the choice to Torc.
  *
- * Without maxmemory, table, cache and block cache take 1/8, 1/4 and 1/16 of the machine. With it,
- * they share in the same proportions what is left after the rest of the process. A part that has a
- * setting of its own gets that. run/server_memory.c lets table and cache borrow from each other. */
+ * Without maxmemory, table, cache and block cache take 1/8, 1/4 and 1/16 of the machine, or less on
+ * a very small one. With it, they share in the same proportions what is left after the rest of the
+ * process. A part that has a setting of its own gets that. run/server_memory.c lets table and cache
+ * borrow from each other. */
 #include "base/check.h"
 #include "node/config.h"
 
@@ -10,7 +11,8 @@
 #define TABLE_BYTES_MIN         (16 * MIB)
 #define CACHE_BYTES_MIN         (16 * MIB)
 #define BLOCK_CACHE_BYTES_MIN   (8 * MIB)
-#define CLIENT_OUTPUT_BYTES_MIN (1024 * MIB) /* capped at half of the machine's memory */
+#define CLIENT_OUTPUT_BYTES_MIN (1024 * MIB)
+#define CLIENT_OUTPUT_PART      6 /* of the machine; caps that minimum */
 #define LOG_BYTES_MIN           (1024 * MIB)
 #define LOG_BYTES_DEFAULT_MAX   (2048 * MIB) /* bounds the time a restart takes */
 /* Memory is allocated by the megabyte, so a smaller table per shard would flush constantly. */
@@ -26,6 +28,7 @@
 #define REST_BYTES       (56 * MIB)
 #define REST_SHARD_BYTES (8 * MIB)
 #define REST_PART        8 /* plus maxmemory / REST_PART */
+#define REQUESTS_PART    4 /* requests in flight; only the cache yields to them */
 
 static uint64_t least_of(uint64_t a, uint64_t b)
 {
@@ -75,6 +78,25 @@ static void divide(const struct settings *s, uint64_t whole, struct config_sizes
             *parts[i].bytes += (usable - taken) / weights * parts[i].weight;
 }
 
+/* Shrinks *bytes to what `whole` leaves beside `taken`, unless it was chosen. */
+static void shrink(uint64_t *bytes, int64_t chosen, uint64_t least, uint64_t whole, uint64_t taken)
+{
+    uint64_t left = whole > taken && whole - taken > least ? whole - taken : least;
+    if (chosen == 0)
+        *bytes = least_of(*bytes, left);
+}
+
+/* On a very small machine, the fixed fractions leave too little for the rest of the process. */
+static void confine(const struct settings *s, uint64_t whole, struct config_sizes *sizes)
+{
+    uint64_t taken = REST_BYTES + REST_SHARD_BYTES * sizes->shards + whole / REST_PART +
+                     sizes->block_cache_bytes;
+    shrink(&sizes->table_bytes, s->table_memory, SHARD_TABLE_BYTES_MIN * sizes->shards, whole,
+           taken + whole / REQUESTS_PART);
+    shrink(&sizes->cache_bytes, s->cache_memory, SHARD_CACHE_BYTES_MIN * sizes->shards, whole,
+           taken + sizes->table_bytes);
+}
+
 void config_sizes_memory(const struct settings *s, const struct config_machine *machine,
                          struct config_sizes *sizes)
 {
@@ -87,6 +109,8 @@ void config_sizes_memory(const struct settings *s, const struct config_machine *
     sizes->maxmemory_needed = 0;
     if (s->maxmemory != 0 && s->persistence)
         divide(s, usable_bytes(s, machine), sizes);
+    else if (s->persistence)
+        confine(s, memory, sizes);
 }
 
 static unsigned shards_for(const struct settings *s, const struct config_machine *machine)
@@ -102,7 +126,8 @@ static unsigned shards_for(const struct settings *s, const struct config_machine
 struct config_sizes config_sizes(const struct settings *s, const struct config_machine *machine)
 {
     unsigned cores = machine->cores > 0 ? machine->cores : 1;
-    uint64_t output_min = least_of(CLIENT_OUTPUT_BYTES_MIN, machine->memory_bytes / 2);
+    uint64_t output_min =
+        least_of(CLIENT_OUTPUT_BYTES_MIN, machine->memory_bytes / CLIENT_OUTPUT_PART);
     struct config_sizes sizes = {
         .shards = shards_for(s, machine),
         .client_output_bytes = share(0, machine->memory_bytes, 8, output_min),

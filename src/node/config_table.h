@@ -55,14 +55,15 @@
     X(BYTES, peer_output_bytes_max, "peer-output-bytes-max", NULL, "32mb", 1 << 20, INT64_MAX,     \
       NULL, START,                                                                                 \
       "messages that wait to be sent to one node; further ones are dropped, and Raft sends them "  \
-      "again later")                                                                               \
+      "again later. Unless it is given, at most a 16th of the machine's memory")                   \
     X(BYTES, pubsub_peer_bytes, "pubsub-peer-bytes", NULL, "64mb", 1 << 20, 64 << 20, NULL, START, \
       "messages of publishers that wait to be sent to one node, behind all others; further ones "  \
-      "are dropped, and PUBLISH refuses a longer message")                                         \
+      "are dropped, and PUBLISH refuses a longer message. Unless it is given, at most a 16th of "  \
+      "the machine's memory")                                                                      \
     X(BYTES, peer_input_bytes_max, "peer-input-bytes-max", NULL, "64mb", 1 << 20, INT64_MAX, NULL, \
       START,                                                                                       \
       "messages from other nodes that wait for the shards; beyond it no more are read until half " \
-      "of them are done")                                                                          \
+      "of them are done. Unless it is given, at most a 16th of the machine's memory or maxmemory") \
     X(INT, http_port, "http-port", NULL, "7402", 0, 65535, NULL, START,                            \
       "port for probes, metrics and the status page, where http-address is set; 0 lets the "       \
       "system choose one")                                                                         \
@@ -153,7 +154,7 @@
     X(INT, dbs, "dbs", "databases", "16", 16, 16, NULL, START,                                     \
       "numbered keyspaces that SELECT knows")                                                      \
     X(BYTES, maxmemory, "maxmemory", NULL, "0", 0, INT64_MAX, NULL, LIVE,                          \
-      "memory of the process, without clients' buffers; without persistence: memory for keys; "    \
+      "memory of the process; without persistence: memory for keys; "                              \
       "0: 7/16 of the machine's for tables and caches")                                            \
     X(ENUM, maxmemory_policy, "maxmemory-policy", NULL, "noeviction", 0, 0,                        \
       "noeviction|allkeys-lru|allkeys-lfu|allkeys-random|volatile-lru|volatile-lfu|"               \
@@ -179,7 +180,8 @@
       "system calls for clients' connections; io_uring needs fewer. auto: io_uring, where the "    \
       "kernel lets this process use it")                                                           \
     X(INT, max_clients, "max-clients", "maxclients", "10000", 1, 1000000, NULL, LIVE,              \
-      "connections at a time; further ones get an error and are closed")                           \
+      "connections at a time; further ones get an error and are closed. Unless it is given, at "   \
+      "most one for each 64kb of the machine's memory")                                            \
     X(SECONDS, timeout, "timeout", NULL, "0", 0, INT32_MAX, NULL, LIVE,                            \
       "close a client that is idle for this long; 0: never")                                       \
     X(SECONDS, tcp_keepalive, "tcp-keepalive", NULL, "300", 0, 32767, NULL, LIVE,                  \
@@ -195,7 +197,8 @@
       "soft limit; then the client is closed")                                                     \
     X(BYTES, client_output_memory, "client-output-memory", NULL, "0", 0, INT64_MAX, NULL, LIVE,    \
       "memory for replies that clients have not read, in total; beyond it clients that "           \
-      "read are slowed, others closed; 0: an eighth of the machine's, at least 1gb or half of it") \
+      "read are slowed, others closed; 0: a sixth of the machine's, up to 1gb; or an eighth, if "  \
+      "that is more")                                                                              \
     X(BYTES, proto_max_bulk_len, "proto-max-bulk-len", NULL, "512mb", 1 << 20, INT64_MAX, NULL,    \
       LIVE, "longest argument that the protocol accepts")                                          \
     X(BYTES, key_bytes_max, "key-bytes-max", NULL, "64kb", 1, 65536, NULL, LIVE,                   \
@@ -206,12 +209,14 @@
       "commands of one client that are executed before others get their turn, or wait for other "  \
       "shards; further ones wait unread")                                                          \
     X(BYTES, multi_bytes_max, "multi-bytes-max", NULL, "64mb", 1 << 16, INT64_MAX, NULL, LIVE,     \
-      "arguments queued by one MULTI")                                                             \
+      "arguments queued by one MULTI. Unless it is given, at most an eighth of the machine's "     \
+      "memory")                                                                                    \
     X(INT, pubsub_patterns_max, "pubsub-patterns-max", NULL, "100000", 0, 100000000, NULL, LIVE,   \
       "patterns of PSUBSCRIBE that a node keeps; a further one gets an error")                     \
     X(INT, pubsub_subscriptions_max, "pubsub-subscriptions-max", NULL, "10000000", 0, INT32_MAX,   \
       NULL, LIVE,                                                                                  \
-      "subscriptions to channels and patterns that a node keeps, of all clients together")         \
+      "subscriptions to channels and patterns that a node keeps, of all clients together. "        \
+      "Unless it is given, they also must fit in an eighth of the machine's memory")               \
     X(EVENTS, notify_keyspace_events, "notify-keyspace-events", NULL, "", 0, 0, NULL, LIVE,        \
       "which keyspace notifications are published, in Redis' letters: KEA for all; empty: "        \
       "none. In a cluster CONFIG SET sets it for all nodes")                                       \
@@ -249,15 +254,20 @@
     X(MILLIS, script_time_max, "script-time-max", "busy-reply-threshold", "5000", 1, 60000, NULL,  \
       LIVE, "a script that runs for longer is ended, and has no effect")                           \
     X(BYTES, script_memory_max, "script-memory-max", NULL, "256mb", 16 << 20, INT64_MAX, NULL,     \
-      LIVE, "memory of all scripts together; one that needs more is ended, and has no effect")     \
+      LIVE,                                                                                        \
+      "memory of all scripts together; one that needs more is ended, and has no effect. "          \
+      "Unless it is given, at most an eighth of the machine's")                                    \
     X(BYTES, script_cache_bytes, "script-cache-bytes", NULL, "64mb", 1 << 20, INT64_MAX, NULL,     \
-      LIVE, "texts of scripts that are kept for EVALSHA")                                          \
+      LIVE,                                                                                        \
+      "texts of scripts that are kept for EVALSHA. Unless it is given, at most a 32nd of "         \
+      "the machine's memory, and for those of EVAL a 32nd of maxmemory")                           \
     X(INT, slowlog_log_slower_than, "slowlog-log-slower-than", NULL, "10000", -1, INT64_MAX, NULL, \
       LIVE, "commands that took longer (microseconds) go to SLOWLOG; -1: none")                    \
     X(INT, tracking_table_max_keys, "tracking-table-max-keys", NULL, "1000000", 0, INT64_MAX,      \
       NULL, LIVE,                                                                                  \
       "keys that CLIENT TRACKING remembers; above that, or above 128 MiB, the oldest are "         \
-      "invalidated. 0: only 128 MiB applies")                                                      \
+      "invalidated. 0: only 128 MiB applies. Unless it is given, they also take at most a 32nd "   \
+      "of the machine's memory or maxmemory")                                                      \
     X(INT, slowlog_max_len, "slowlog-max-len", NULL, "128", 0, 100000, NULL, LIVE,                 \
       "entries that SLOWLOG keeps")                                                                \
     X(MILLIS, latency_monitor_threshold, "latency-monitor-threshold", NULL, "0", 0, INT32_MAX,     \

@@ -289,6 +289,7 @@ struct node {
     struct flush_events *flush_events;
     struct recovery_notes *recovery_notes;
     struct large large;
+    uint64_t kept_bytes; /* node/shares.h; relaxed atomic */
     struct reshard_status reshard;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */

@@ -28,6 +28,7 @@
 #include "net/os.h"
 #include "net/peers.h"
 #include "node/node.h"
+#include "node/shares.h"
 #include "relay/shards.h"
 #include "rocks/tier_rocks.h"
 #include "route/field_expiry.h"
@@ -388,6 +389,7 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     struct server *server = mem_zalloc(sizeof(*server));
     struct config_machine machine = machine_probe();
     server->settings = settings_ref(settings);
+    shares_fit_settings(settings, machine.memory_bytes);
     server->sizes = config_sizes(settings, &machine);
     server->durable = settings->persistence;
     server->is_backup = is_backup;

@@ -9,7 +9,7 @@
 #include "rocks/tier_rocks.h"
 #include "run/server_private.h"
 
-#define UNUSED_HEAP_PART 32 /* trim the heap once maxmemory / UNUSED_HEAP_PART is unused */
+#define UNUSED_HEAP_PART 32 /* trim the heap once this part of the memory is unused */
 /* config_sizes() reserves this much for peer links and replication, which a standalone node lacks.
  * If the node joins a cluster, shard_memory_lend() takes it back. */
 #define CLUSTER_RESERVE_BYTES (UINT64_C(32) << 20)
@@ -30,7 +30,7 @@ static void resize(const struct server *server, const struct settings *s,
                    const struct config_sizes *sizes, struct engine *e)
 {
     engine_resize(e, sizes->table_bytes / sizes->shards, sizes->cache_bytes / sizes->shards,
-                  s->maxmemory != 0);
+                  s->maxmemory != 0 || s->cache_memory == 0);
     if (s->maxmemory == 0 || s->table_memory != 0 || s->cache_memory != 0)
         return;
     engine_pool(e);
@@ -47,12 +47,12 @@ static void apply(struct server *server, const struct settings *s)
     server->maxmemory = s->maxmemory;
     server->maxmemory_policy = s->maxmemory_policy;
     uint64_t memory_bytes = machine_probe().memory_bytes;
+    __atomic_store_n(&server->shared.node->large.machine_bytes, memory_bytes, __ATOMIC_RELAXED);
     if (s->maxmemory != 0 && (uint64_t)s->maxmemory < memory_bytes)
         memory_bytes = (uint64_t)s->maxmemory;
     __atomic_store_n(&server->shared.node->large.memory_bytes, memory_bytes, __ATOMIC_RELAXED);
     for (unsigned i = 0; i < sizes.shards; i++) {
         struct shard_thread *t = server->shared.threads[i];
-        t->memory.maxmemory = (uint64_t)s->maxmemory;
         if (server->durable)
             resize(server, s, &sizes, t->shard->engine);
         else
@@ -81,9 +81,7 @@ void server_memory_start(struct server *server)
 
 void server_memory_tick(const struct server *server)
 {
-    int64_t maxmemory = server->maxmemory;
-    if (maxmemory != 0)
-        server_process_trim((uint64_t)maxmemory / UNUSED_HEAP_PART);
+    server_process_trim(metrics_read(&server->shared.node->large.memory_bytes) / UNUSED_HEAP_PART);
 }
 
 int server_memory_check(const struct server *server, const struct settings *fresh, unsigned setting,

@@ -11,8 +11,8 @@ struct settings;
  * refuse. */
 void server_memory_start(struct server *server);
 
-/* Returns freed memory to the system once it exceeds a small part of maxmemory. The allocator would
- * keep it for seconds, while tables allocate new chunks. Main thread. */
+/* Returns freed memory to the system once it exceeds a small part of the node's memory. The
+ * allocator would keep it for seconds, while tables allocate new chunks. Main thread. */
 void server_memory_tick(const struct server *server);
 
 /* Both need all shards held. The check fails with ST_INVALID and a reason in `error`. */

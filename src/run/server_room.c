@@ -15,9 +15,9 @@
 #define AGAIN_PERCENT      110 /* of what is kept: so that few writes don't make it short again */
 #define LOG_PART           16  /* of the room: so much of the log is written between flushes */
 #define LOG_BYTES_MIN      (UINT64_C(4) << 20)
-#define LOG_MEMORY_PART    4    /* of maxmemory: in a cluster, at most so much log is not flushed */
-#define COPIED_SEGMENTS    2    /* of the log, where what is overwritten takes new blocks */
-#define RESERVE_PART       4    /* of a segment: so much may moves add to a short disk */
+#define LOG_MEMORY_PART    4 /* of the memory: in a cluster, at most so much log is not flushed */
+#define COPIED_SEGMENTS    2 /* of the log, where what is overwritten takes new blocks */
+#define RESERVE_PART       4 /* of a segment: so much may moves add to a short disk */
 #define SETTLE_MS          2000 /* until other leaders have heard of a short disk, and add no more */
 #define SHARED_LOOK_MS     2000
 #define GROW_BYTES_MIN     (UINT64_C(3) << 20)
@@ -130,12 +130,12 @@ static void lend(struct server *server, const struct room *r)
 }
 
 /* Raft groups keep an index of the entries that are not flushed. Writes that replace the same keys
- * fill the log and no table, so maxmemory has to limit the log, too. */
+ * fill the log and no table, so the memory has to limit the log, too. */
 static uint64_t unflushed_log_bytes_max(const struct server *server)
 {
-    uint64_t bytes = server->sizes.log_bytes_max / 2, maxmemory = (uint64_t)server->maxmemory;
-    bool limited = maxmemory != 0 && datadir_cluster(&server->dir) != 0;
-    return limited && maxmemory / LOG_MEMORY_PART < bytes ? maxmemory / LOG_MEMORY_PART : bytes;
+    uint64_t bytes = server->sizes.log_bytes_max / 2;
+    uint64_t fits = metrics_read(&server->shared.node->large.memory_bytes) / LOG_MEMORY_PART;
+    return datadir_cluster(&server->dir) != 0 && fits < bytes ? fits : bytes;
 }
 
 /* The less room there is, the less of it is taken by what only makes writing faster. */

@@ -1,7 +1,9 @@
 #include "run/shard_memory.h"
 
 #include "base/logger.h"
+#include "command/atomic/eval.h"
 #include "command/front.h"
+#include "command/tracking/tracking.h"
 #include "node/config.h"
 #include "node/large.h"
 #include "run/server_private.h"
@@ -11,8 +13,12 @@
 #define LEND_US       60000000 /* flushes and compactions follow a write */
 #define LARGE_COPIES  16       /* about half to replicate a value, and half in the cold tier */
 
-/* Parts of maxmemory. The main thread trims at half as much unused heap, so a shard spends its time
- * on that only if the main thread is behind, or if that much is fragments, which no trim frees. */
+#define CHECK_US      1000
+#define CLIENT_BYTES  (16u << 10) /* a connection with short requests and replies */
+
+/* Parts of the memory. The main thread trims at half as much unused heap, so a shard spends its
+ * time on that only if the main thread is behind, or if that much is fragments, which no trim
+ * frees. */
 #define TRIM_STEP_PART   64
 #define TRIM_UNUSED_PART 16
 
@@ -69,17 +75,38 @@ void shard_memory_limit(struct shard_thread *t)
     engine_limit(t->shard->engine, (uint64_t)(left > entitled ? left : entitled));
 }
 
-void shard_memory_trim(struct shard_thread *t)
+/* The freed heap of long rows stays resident. Short rows can't reuse it, as they live in chunks,
+ * and neither can other threads. Fast writes or cold reads outrun server_memory_tick(), so new
+ * rows trim the heap too. */
+static void trim(struct shard_thread *t)
 {
     struct shard_memory *m = &t->memory;
+    uint64_t memory_bytes = metrics_read(&t->shared->node->large.memory_bytes);
     uint64_t grown = engine_usage(t->shard->engine).fresh_bytes - m->fresh_bytes;
     if (likely(grown == 0))
         return;
     m->fresh_bytes += grown;
-    if (atomic_fetch_add(&t->shared->grown_bytes, grown) + grown < m->maxmemory / TRIM_STEP_PART)
+    if (atomic_fetch_add(&t->shared->grown_bytes, grown) + grown < memory_bytes / TRIM_STEP_PART)
         return;
     atomic_store(&t->shared->grown_bytes, 0);
-    server_process_trim(m->maxmemory / TRIM_UNUSED_PART);
+    server_process_trim(memory_bytes / TRIM_UNUSED_PART);
+}
+
+void shard_memory_check(struct shard_thread *t)
+{
+    const struct shard_thread_shared *shared = t->shared;
+    struct shard_memory *m = &t->memory;
+    m->check_us = t->shard->now_us + CHECK_US;
+    atomic_store_explicit(&m->clients_bytes, tracking_bytes(t->front) + eval_bytes(t->front),
+                          memory_order_relaxed);
+    uint64_t bytes = metrics_read(&shared->node->kept_bytes) +
+                     (uint64_t)atomic_load(&shared->clients) * CLIENT_BYTES;
+    for (unsigned i = 0; i < shared->count; i++)
+        bytes += atomic_load(&shared->threads[i]->memory.clients_bytes);
+    CHECK(shared->count > 0);
+    m->yielded_bytes = bytes / shared->count;
+    engine_cache_lend(t->shard->engine, m->yielded_bytes);
+    trim(t);
 }
 
 /* If shards race, the shorter write may count until the next long one. */
@@ -101,7 +128,7 @@ void shard_memory_lend(struct shard_thread *t)
     if (unlikely(t->shard->now_us < atomic_load(&large->until_us)))
         bytes = atomic_load(&large->bytes) * LARGE_COPIES / t->shared->count;
     engine_pool_extend(t->shard->engine, 0); /* a member needs its whole reserve */
-    engine_cache_lend(t->shard->engine, bytes);
+    engine_cache_lend(t->shard->engine, bytes + t->memory.yielded_bytes);
 }
 
 void shard_memory_warn(struct shard_thread *t)

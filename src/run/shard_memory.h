@@ -19,8 +19,10 @@ struct shard_memory {
     struct engine_evictions evictions;
     _Atomic uint64_t bytes, kept_bytes; /* for the other shards, as of the last turn's end */
     uint64_t warned_us;                 /* when the log last said that memory is full */
-    uint64_t maxmemory;
-    uint64_t fresh_bytes; /* of engine_usage(), at the last shard_memory_trim() */
+    uint64_t fresh_bytes;               /* of engine_usage(), at the last trim() */
+    uint64_t check_us;                  /* when shard_memory_check() is due */
+    _Atomic uint64_t clients_bytes;     /* of this shard's tracked keys and scripts, as of then */
+    uint64_t yielded_bytes;             /* this shard's part of what all clients use, as of then */
 };
 
 struct shard_memory_large { /* the node's longest recent write */
@@ -35,10 +37,9 @@ void shard_memory_configure(struct shard_thread *t, const struct settings *s,
 void shard_memory_limit(struct shard_thread *t);
 void shard_memory_publish(struct shard_thread *t);
 
-/* The freed heap of long rows stays resident. Short rows can't reuse it, as they live in chunks,
- * and neither can other threads. Fast writes or cold reads outrun server_memory_tick(), so new
- * rows trim the heap too. Call after the engine's turn, if maxmemory is not 0. */
-void shard_memory_trim(struct shard_thread *t);
+/* Shrinks the cache by what clients use beside their requests (node/shares.h), and trims the heap.
+ * Call before the engine's turn, from check_us on. */
+void shard_memory_check(struct shard_thread *t);
 
 /* In a cluster, takes back the extra memory of a standalone node. It also shrinks the cache to make
  * room for the copies of large writes, until a minute after the node's last one. Call before the

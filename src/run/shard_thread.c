@@ -285,13 +285,13 @@ static void turn_end(struct shard_thread *t)
     bool limited = unlikely(t->memory.node_bytes != 0);
     if (limited)
         shard_memory_limit(t);
+    if (unlikely(t->shard->now_us >= t->memory.check_us))
+        shard_memory_check(t);
     if (cluster_view_clustered(t->shard->view))
         shard_memory_lend(t);
     t->engine_busy = shard_turn_end(t->shard);
     if (limited)
         shard_memory_publish(t);
-    if (t->memory.maxmemory != 0)
-        shard_memory_trim(t);
     sync_turn(t);
     shard_groups_ended(t);
     atomic_store_explicit(&t->flushed_lsn, engine_flushed_lsn(t->shard->engine),

@@ -11,14 +11,19 @@
 #define LIBRARY_CHUNK      "@user_function"
 #define REGISTER_NS_MAX    500000000
 #define TEXT_BYTES_KEPT    (64u << 10) /* larger buffers are freed after a run */
-#define KEPT_BYTES_MAX     (8u << 20)  /* memory kept between runs, besides compiled scripts */
-#define COMPILED_BYTES_MAX (16u << 20) /* above this, all compiled scripts are dropped */
+#define COMPILED_BYTES_MAX (16u << 20) /* the default */
 
 struct compiled {
     char sha1[SCRIPT_SHA1_BYTES];
     int function; /* in LUA_REGISTRYINDEX; for a library, a table of its functions */
     unsigned flags;
 };
+
+static uint64_t compiled_bytes_max(const struct script *s)
+{
+    uint64_t bytes = atomic_load_explicit(&s->memory->compiled_bytes_max, memory_order_relaxed);
+    return bytes != 0 ? bytes : COMPILED_BYTES_MAX;
+}
 
 static void text_free(struct script *s)
 {
@@ -274,7 +279,7 @@ static int compile(struct script *s, const struct compiled **ret_compiled, struc
         *ret_compiled = s->last;
         return 0;
     }
-    if (s->compiled_bytes > COMPILED_BYTES_MAX && !s->libraries) {
+    if (s->compiled_bytes > compiled_bytes_max(s) && !s->libraries) {
         drop_state(s);
         need_state(s);
     }
@@ -324,7 +329,7 @@ static int end(struct script *s, int st, struct buffer *reply)
     if (s->ended == 0) {
         if (s->text.cap > TEXT_BYTES_KEPT)
             text_free(s);
-        if (s->blocks->used_bytes > s->compiled_bytes + KEPT_BYTES_MAX)
+        if (s->blocks->used_bytes > s->compiled_bytes + compiled_bytes_max(s) / 2)
             drop_state(s);
         return st;
     }

@@ -31,7 +31,10 @@ struct script;
 /* The memory budget shared by all interpreters of a node, across threads. */
 struct script_memory {
     _Atomic uint64_t used_bytes;
-    _Atomic uint64_t bytes_max; /* may change at any time */
+    _Atomic uint64_t bytes_max; /* may change at any time, as may: */
+    /* Above this, an interpreter drops all compiled scripts. Between runs it keeps half as much
+     * besides them. 0: the default. */
+    _Atomic uint64_t compiled_bytes_max;
 };
 
 enum script_level { /* log levels for redis.log() */

@@ -9,6 +9,7 @@
 #include "command/atomic/functions.h"
 #include "command/pubsub/pubsub.h"
 #include "command/stats/limit_errors.h"
+#include "node/shares.h"
 
 /* A run that has missed a row continues, to discover more rows. Missing rows read as absent in some
  * runs and as 0 in others, since either guess ends some scripts early. This limits the 0s per
@@ -55,6 +56,8 @@ struct eval *eval_of(struct front *f)
     struct script_memory *memory = &f->group->eval->memory;
     atomic_store_explicit(&memory->bytes_max, (uint64_t)settings->script_memory_max,
                           memory_order_relaxed);
+    atomic_store_explicit(&memory->compiled_bytes_max,
+                          shares_limit(f->node, SHARE_COMPILED_SCRIPTS), memory_order_relaxed);
     if (f->eval != NULL)
         return f->eval;
     struct eval *e = f->eval = mem_zalloc(sizeof(*e));
@@ -238,7 +241,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     if (spent_ns != &rows->place.spent_ns) /* else the caller counts it */
         eval_count_ns(c->front, took_ns);
     if (!(kind & (EVAL_SHA1 | EVAL_FUNCTION)))
-        script_texts_add(&e->texts, sha1, run.text, false, eval_texts_max(c->front));
+        script_texts_add(&e->texts, sha1, run.text, false, eval_texts_max(c->front, false));
     if (unlikely(c->caller != NULL) && !rows->missed && !audit_once(c, e))
         return refuse(e, rows, REFUSAL_AUDIT, AUDIT_REFUSED_TEXT);
     return st;

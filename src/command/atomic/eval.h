@@ -41,6 +41,8 @@ struct slice eval_text_find(struct front *f, struct slice sha1);
 void eval_text_keep(struct front *f, struct slice text, bool loaded);
 void eval_texts_drop(struct front *f); /* on all shards, which must be held */
 
+uint64_t eval_bytes(const struct front *f); /* of the shard's texts and interpreters */
+
 /* Totals for INFO. All shards must be held. */
 struct eval_figures {
     uint64_t scripts, text_bytes, memory_bytes;

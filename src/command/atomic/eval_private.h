@@ -68,7 +68,8 @@ uint64_t functions_memory_bytes(const struct eval *e);
 
 /* --- eval_texts.c --- */
 
-uint64_t eval_texts_max(const struct front *f); /* in bytes, per shard */
+/* The bytes_max of script_texts_add(), at a shard that has its `eval`. */
+uint64_t eval_texts_max(const struct front *f, bool loaded);
 bool eval_sha1_read(struct slice given, char ret_sha1[EVAL_SHA1_BYTES]);
 /* The text that EVALSHA names. Returns NULL if an error was replied or the call must run again. */
 const struct script_text *eval_text_named(struct call *c, struct eval *e,

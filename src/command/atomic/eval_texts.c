@@ -2,11 +2,16 @@
 #include "command/atomic/eval_private.h"
 #include "command/front_state.h"
 #include "command/session_state.h"
+#include "node/shares.h"
 
-uint64_t eval_texts_max(const struct front *f)
+uint64_t eval_texts_max(const struct front *f, bool loaded)
 {
     const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
-    return (uint64_t)settings->script_cache_bytes / f->node->shards;
+    uint64_t bytes = (uint64_t)settings->script_cache_bytes / f->node->shards;
+    if (loaded || settings->source[CONFIG_INDEX_script_cache_bytes] != FROM_DEFAULT)
+        return bytes;
+    uint64_t share = shares_limit(f->node, SHARE_EVAL_TEXTS), pinned = f->eval->texts.loaded_bytes;
+    return share < bytes && pinned < bytes - share ? pinned + share : bytes;
 }
 
 bool eval_sha1_read(struct slice given, char ret_sha1[EVAL_SHA1_BYTES])
@@ -41,7 +46,8 @@ static const struct script_text *text_of_others(struct call *c, struct eval *e, 
     for (unsigned i = 0; i < c->node->shards; i++) {
         const struct script_text *text = i != c->shard->id ? find_at(c->front, i, sha1) : NULL;
         if (text != NULL)
-            return script_texts_add(&e->texts, sha1, text->text, false, eval_texts_max(c->front));
+            return script_texts_add(&e->texts, sha1, text->text, false,
+                                    eval_texts_max(c->front, false));
     }
     return NULL;
 }
@@ -87,7 +93,7 @@ bool eval_load(struct call *c)
         c->errors++;
         return false;
     }
-    if (script_texts_add(&e->texts, sha1, c->argv[2], true, eval_texts_max(c->front)) != NULL)
+    if (script_texts_add(&e->texts, sha1, c->argv[2], true, eval_texts_max(c->front, true)) != NULL)
         return true;
     reply_error(
         c,
@@ -108,7 +114,8 @@ void eval_text_keep(struct front *f, struct slice text, bool loaded)
 {
     char sha1[EVAL_SHA1_BYTES];
     script_sha1(text, sha1);
-    script_texts_add(&eval_of(f)->texts, sha1, text, loaded, eval_texts_max(f));
+    struct eval *e = eval_of(f);
+    script_texts_add(&e->texts, sha1, text, loaded, eval_texts_max(f, loaded));
 }
 
 void eval_texts_drop(struct front *f)
@@ -118,6 +125,13 @@ void eval_texts_drop(struct front *f)
         if (e != NULL)
             script_texts_clear(&e->texts);
     }
+}
+
+uint64_t eval_bytes(const struct front *f)
+{
+    const struct eval *e = f->eval;
+    return e != NULL ? e->texts.bytes + script_memory_bytes(e->script) + functions_memory_bytes(e)
+                     : 0;
 }
 
 void eval_figures(const struct call *c, struct eval_figures *ret_figures)

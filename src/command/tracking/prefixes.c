@@ -50,7 +50,7 @@ int prefixes_join(const struct prefixes *old, const struct slice *added, size_t 
         sorted[i] = slice_make(memcpy(to, prefix.data, prefix.len), prefix.len);
         to += prefix.len;
     }
-    *ret_joined = (struct prefixes){sorted, total};
+    *ret_joined = (struct prefixes){sorted, total, bytes};
     return 0;
 }
 

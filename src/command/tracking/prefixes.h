@@ -8,7 +8,7 @@
 
 struct prefixes {
     struct slice *sorted; /* one block with the prefixes' bytes, for free(3) */
-    size_t count;
+    size_t count, bytes;
 };
 
 struct prefixes_overlap {

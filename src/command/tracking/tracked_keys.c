@@ -40,6 +40,11 @@ struct tracked_key *tracked_keys_oldest(const struct tracked_keys *t)
     return list_empty(&t->all) ? NULL : list_entry(list_first(&t->all), struct tracked_key, link);
 }
 
+uint64_t tracked_keys_bytes(const struct tracked_keys *t)
+{
+    return t->bytes + (t->buckets != NULL ? BUCKETS * sizeof(void *) : 0);
+}
+
 static uint64_t key_bytes(const struct tracked_key *k)
 {
     return sizeof(*k) + k->len + k->cap * sizeof(*k->readers);

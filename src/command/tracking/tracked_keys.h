@@ -34,6 +34,7 @@ bool tracked_keys_may_have(const struct tracked_keys *t, uint64_t hash);
 struct tracked_key *tracked_keys_find(const struct tracked_keys *t, uint64_t hash,
                                       struct slice name);
 struct tracked_key *tracked_keys_oldest(const struct tracked_keys *t); /* NULL: it is empty */
+uint64_t tracked_keys_bytes(const struct tracked_keys *t);             /* with the buckets */
 
 /* Returns false if the key had that reader already. May drop readers that are not in `clients`. */
 bool tracked_keys_add(struct tracked_keys *t, uint64_t hash, struct slice name, uint64_t reader,

@@ -8,6 +8,7 @@
 #include "command/atomic/multi_private.h"
 #include "command/gather.h"
 #include "command/tracking/tracking_private.h"
+#include "node/shares.h"
 
 /* A client waits so long for the leaders' first reports. Then it goes on, and its cache is emptied
  * until they come. */
@@ -42,6 +43,7 @@ static void set_options(struct tracker *t, struct tracker_options options, struc
     if (options.bcast)
         list_push_back(&g->bcast, &t->bcast_link);
     __atomic_store_n(&g->has_bcast, !list_empty(&g->bcast), __ATOMIC_RELAXED);
+    shares_keep(group->node, t->prefixes.bytes, prefixes.bytes);
     free(t->prefixes.sorted);
     t->prefixes = prefixes;
     t->options = options;

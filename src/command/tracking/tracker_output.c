@@ -12,8 +12,10 @@
 #include "command/pending.h"
 #include "command/pubsub/pubsub.h"
 #include "command/tracking/tracking_private.h"
+#include "node/shares.h"
 
 #define STAGE_BYTES_MAX  (512u << 10)
+#define STAGE_BYTES_MIN  (4u << 10)
 #define OUTPUT_BYTES_MAX (256u << 10) /* nothing is written behind more unsent output */
 /* A client whose reply takes longer is told to drop all keys meanwhile, once in each such period.
  */
@@ -30,6 +32,17 @@ static void set_busy(struct tracker *t)
 {
     if (!list_linked(&t->busy_link))
         list_push_back(&t->session->front->tracking->busy, &t->busy_link);
+}
+
+/* The clients that track divide the node's share. */
+static uint64_t stage_bytes_max(const struct tracker *t)
+{
+    const struct front *f = t->session->front;
+    uint64_t clients = __atomic_load_n(&f->group->tracking.clients, __ATOMIC_RELAXED);
+    uint64_t bytes = shares_limit(f->node, SHARE_TRACKING_STAGES) / (clients > 0 ? clients : 1);
+    return bytes < STAGE_BYTES_MIN   ? STAGE_BYTES_MIN
+           : bytes < STAGE_BYTES_MAX ? bytes
+                                     : STAGE_BYTES_MAX;
 }
 
 static bool may_read(const struct session *s, struct slice key)
@@ -51,7 +64,7 @@ static bool listens(const struct session *s)
 
 static void queue(struct tracker *t, struct slice messages)
 {
-    if (t->queued.len + messages.len > 2 * (size_t)STAGE_BYTES_MAX) { /* messages have heads */
+    if (t->queued.len + messages.len > 2 * stage_bytes_max(t)) { /* messages have heads */
         buffer_free(&t->queued);
         messages = ALL_KEYS;
     }
@@ -152,7 +165,7 @@ void tracker_invalidate(struct tracker *t, struct slice key)
     if (t->options.bcast &&
         (prefixes_match(&t->prefixes, key) == NULL || !may_read(t->session, key)))
         return;
-    if (t->held_all || t->held.len + key.len > STAGE_BYTES_MAX) {
+    if (t->held_all || t->held.len + key.len > stage_bytes_max(t)) {
         tracker_invalidate_all(t);
         return;
     }

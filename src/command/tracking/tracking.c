@@ -6,13 +6,13 @@
 #include "cluster/cluster_view.h"
 #include "command/relay_ops.h"
 #include "command/tracking/tracking_private.h"
+#include "node/shares.h"
 #include "node/timing.h"
 
-#define INBOX_BYTES_MAX (UINT64_C(8) << 20)
-#define KEYS_BYTES_MAX  (UINT64_C(128) << 20) /* of all shards' tables */
-#define KEYS_PER_TURN   2048                  /* that are trimmed, and that are freed */
-#define OVERDUE_US      500000 /* while a leader is silent, caches are emptied so often */
-#define SOON_US         1000
+#define KEYS_BYTES_MAX (UINT64_C(128) << 20) /* of all shards, with a given limit of keys */
+#define KEYS_PER_TURN  2048                  /* that are trimmed, and that are freed */
+#define OVERDUE_US     500000 /* while a leader is silent, caches are emptied so often */
+#define SOON_US        1000
 
 /* --- invalidating --- */
 
@@ -76,14 +76,16 @@ static bool is_full(const struct tracking *g)
     const struct front *f = g->front;
     const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     uint64_t most = (uint64_t)settings->tracking_table_max_keys, count = 0, bytes = 0;
+    bool given = settings->source[CONFIG_INDEX_tracking_table_max_keys] != FROM_DEFAULT;
+    uint64_t bytes_max = given ? KEYS_BYTES_MAX : shares_limit(f->node, SHARE_TRACKED_KEYS);
     bool many = most != 0 && g->keys.count * f->node->shards > most;
-    bool large = g->keys.bytes * f->node->shards > KEYS_BYTES_MAX;
+    bool large = g->keys.bytes * f->node->shards > bytes_max;
     for (unsigned i = 0; (many || large) && i < f->node->shards; i++) {
         const struct tracked_keys *keys = &f->group->fronts[i]->tracking->keys;
         count += __atomic_load_n(&keys->count, __ATOMIC_RELAXED);
         bytes += __atomic_load_n(&keys->bytes, __ATOMIC_RELAXED);
     }
-    return (many && count > most) || (large && bytes > KEYS_BYTES_MAX);
+    return (many && count > most) || (large && bytes > bytes_max);
 }
 
 bool tracking_trim(struct tracking *g, unsigned most)
@@ -161,7 +163,8 @@ void tracking_ring(struct front *f, unsigned shard)
 void tracking_mail(struct front *f, unsigned shard, struct mail mail)
 {
     struct tracking *to = f->group->fronts[shard]->tracking;
-    if (__atomic_load_n(&to->inbox_bytes, __ATOMIC_RELAXED) > INBOX_BYTES_MAX) {
+    if (__atomic_load_n(&to->inbox_bytes, __ATOMIC_RELAXED) >
+        shares_limit(f->node, SHARE_TRACKING_INBOX)) {
         __atomic_store_n(&to->overflowed, true, __ATOMIC_SEQ_CST);
     } else {
         struct mail *m = mem_alloc(sizeof(*m) + mail.bytes.len);
@@ -298,6 +301,12 @@ void tracking_turn_end(struct front *f)
         return;
     }
     turn_by(g, timing_next_us(f->shard->now_us, soon ? SOON_US : TRACKING_TICK_US));
+}
+
+uint64_t tracking_bytes(const struct front *f)
+{
+    const struct tracking *g = f->tracking;
+    return tracked_keys_bytes(&g->keys) + __atomic_load_n(&g->inbox_bytes, __ATOMIC_RELAXED);
 }
 
 struct tracking_counts tracking_counts(struct front *f)

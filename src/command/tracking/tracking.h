@@ -16,6 +16,7 @@ void tracking_wake(struct front *f); /* on the shard's thread, or while it is he
 void tracking_turn_end(struct front *f);
 /* Whether tracking_turn_end() may write invalidations. */
 bool tracking_hands_out(const struct front *f);
+uint64_t tracking_bytes(const struct front *f); /* of the shard's table and inbox */
 
 struct tracking_counts {
     uint64_t clients, keys, items, prefixes;

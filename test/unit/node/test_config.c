@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "node/config.h"
+#include "node/shares.h"
 
 static char error[CONFIG_ERROR_BYTES];
 static const char *file_text;
@@ -531,7 +532,7 @@ static void test_sizes(void **state)
     assert_int_equal(config_sizes(s, &machine).shards, 64);
     machine.memory_bytes = 512 << 20;
     assert_int_equal(config_sizes(s, &machine).shards, 4);
-    assert_int_equal(config_sizes(s, &machine).client_output_bytes, 256 << 20);
+    assert_int_equal(config_sizes(s, &machine).client_output_bytes, (512 << 20) / 6);
     s->shards = 64;
     assert_int_equal(config_sizes(s, &machine).table_bytes, 64 * (8 << 20));
     settings_unref(s);
@@ -566,6 +567,46 @@ static void test_sizes_share_maxmemory(void **state)
     machine.memory_bytes = 256 << 20;
     sizes = config_sizes(s, &machine);
     assert_true(sizes.table_bytes + sizes.cache_bytes + sizes.block_cache_bytes < 200 << 20);
+    settings_unref(s);
+}
+
+/* The cache can yield to requests, which take a quarter. The table and the block cache can't. */
+static void test_sizes_leave_room_on_a_small_machine(void **state)
+{
+    struct settings *s = settings_new();
+    for (uint64_t mib = 128; mib <= 1024; mib += 8) {
+        struct config_machine machine = {.memory_bytes = mib << 20, .cores = 8};
+        struct config_sizes sizes = config_sizes(s, &machine);
+        uint64_t fixed = sizes.table_bytes + sizes.block_cache_bytes +
+                         ((56 + 8 * sizes.shards) << 20) + machine.memory_bytes / 8;
+        assert_true(fixed + sizes.cache_bytes <= machine.memory_bytes);
+        assert_true(fixed + machine.memory_bytes / 4 <= machine.memory_bytes);
+    }
+    settings_unref(s);
+}
+
+static void test_defaults_follow_the_machine(void **state)
+{
+    struct settings *s = settings_new();
+    s->maxmemory = 256 << 20;
+    shares_fit_settings(s, UINT64_C(2) << 30);
+    assert_int_equal(s->peer_input_bytes_max, 16 << 20); /* only this one causes no refusal */
+    assert_int_equal(s->peer_output_bytes_max, 32 << 20);
+    assert_int_equal(s->pubsub_peer_bytes, 64 << 20);
+    assert_int_equal(s->script_memory_max, 256 << 20);
+    assert_int_equal(s->script_cache_bytes, 64 << 20);
+    assert_int_equal(s->multi_bytes_max, 64 << 20);
+    assert_int_equal(s->max_clients, 10000);
+
+    assert_int_equal(
+        config_set(s, CONFIG_INDEX_script_cache_bytes, slice_str("64mb"), FROM_FLAG, error), 0);
+    shares_fit_settings(s, 256 << 20);
+    assert_int_equal(s->peer_output_bytes_max, 16 << 20);
+    assert_int_equal(s->pubsub_peer_bytes, 16 << 20);
+    assert_int_equal(s->script_memory_max, 32 << 20);
+    assert_int_equal(s->script_cache_bytes, 64 << 20);
+    assert_int_equal(s->multi_bytes_max, 32 << 20);
+    assert_int_equal(s->max_clients, 4096);
     settings_unref(s);
 }
 
@@ -605,6 +646,8 @@ int main(void)
         cmocka_unit_test(test_rewrite_keeps_lines_and_reads_back),
         cmocka_unit_test(test_sizes),
         cmocka_unit_test(test_sizes_share_maxmemory),
+        cmocka_unit_test(test_sizes_leave_room_on_a_small_machine),
+        cmocka_unit_test(test_defaults_follow_the_machine),
         cmocka_unit_test(test_documents_name_every_setting),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
