@@ -9,6 +9,7 @@
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"
+#include "node/shares.h"
 #include "node/timing.h"
 #include "route/census.h"
 #include "route/reach.h"
@@ -79,9 +80,12 @@ static bool fits(struct call *c, enum topic_kind kind)
         return false;
     const struct settings *settings = call_settings(c);
     uint64_t more = (uint64_t)c->argc - 1;
-    for (int i = 1; i < c->argc; i++)
+    uint64_t before = c->front->pubsub->channels.bytes, after = before;
+    for (int i = 1; i < c->argc; i++) {
         if (!name_fits(c, kind, call_arg(c, i)))
             return false;
+        after += SUBSCRIPTION_BYTES + topic_bytes(kind, call_arg(c, i));
+    }
     if (pubsub_subscriptions(c->front) + more > (uint64_t)settings->pubsub_subscriptions_max) {
         reply_error(c, "ERR this node keeps up to pubsub-subscriptions-max subscriptions (%lld)",
                     (long long)settings->pubsub_subscriptions_max);
@@ -91,6 +95,13 @@ static bool fits(struct call *c, enum topic_kind kind)
         pubsub_patterns(c->front) + more > (uint64_t)settings->pubsub_patterns_max) {
         reply_error(c, "ERR this node keeps up to pubsub-patterns-max patterns (%lld)",
                     (long long)settings->pubsub_patterns_max);
+        return false;
+    }
+    bool given = settings->source[CONFIG_INDEX_pubsub_subscriptions_max] != FROM_DEFAULT ||
+                 (kind == TOPIC_PATTERN &&
+                  settings->source[CONFIG_INDEX_pubsub_patterns_max] != FROM_DEFAULT);
+    if (!given && !shares_may_keep(c->node, before, after)) {
+        reply_error(c, SHARES_KEPT_TEXT ", or set pubsub-subscriptions-max");
         return false;
     }
     return true;

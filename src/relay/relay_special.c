@@ -21,10 +21,8 @@ static enum verdict watch(struct session *s, struct call *c)
         return VERDICT_RUN; /* refused */
     if (!relay_may_ask(s, c) || !relay_quorum_admits(s, c, UINT64_C(1) << c->db))
         return VERDICT_DONE;
-    if (!watches_fit(c)) {
-        reply_error(c, "ERR too many keys are watched, or of more than multi-bytes-max bytes");
+    if (!watches_fit(c))
         return VERDICT_DONE;
-    }
     struct relay *y = relay_get(s);
     struct relay_answer *answer = relay_answer_add(y, RELAY_WATCH);
     unsigned count = (unsigned)c->key_count;

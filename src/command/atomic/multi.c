@@ -188,10 +188,8 @@ void cmd_watch(struct call *c)
         reply_error(c, "ERR WATCH inside MULTI is not allowed");
         return;
     }
-    if (!watches_fit(c)) {
-        reply_error(c, "ERR too many keys are watched, or of more than multi-bytes-max bytes");
+    if (!watches_fit(c))
         return;
-    }
     for (int i = 1; i < c->argc; i++) {
         struct record r;
         const struct key header = key_for_header(call_key(c, i));

@@ -11,8 +11,10 @@
 #include "base/mem.h"
 #include "command/atomic/watch.h"
 #include "machine/machine.h"
+#include "node/shares.h"
 
-#define WATCHES_MAX 65536 /* of one client */
+#define WATCHES_MAX  65536 /* of one client */
+#define WATCH_COPIES 2     /* a map takes about as much as the watches */
 
 struct watched { /* a key that is watched */
     struct list_head watches;
@@ -44,6 +46,12 @@ static struct front *owner_front(const struct call *c, const struct key *key)
 }
 
 /* --- adding --- */
+
+static void set_bytes(struct session *s, uint64_t bytes)
+{
+    shares_keep(s->front->node, WATCH_COPIES * s->watch_bytes, WATCH_COPIES * bytes);
+    s->watch_bytes = bytes;
+}
 
 static struct watched *watched_get(struct front *f, struct slice name)
 {
@@ -82,11 +90,11 @@ void watch_add(struct call *c, int arg)
     list_push_back(&k->watches, &w->key_link);
     list_push_back(&c->session->watches, &w->link);
     c->session->watch_count++;
-    c->session->watch_bytes += sizeof(*w) + sizeof(*k) + k->name.len;
+    set_bytes(c->session, c->session->watch_bytes + sizeof(*w) + sizeof(*k) + k->name.len);
     __atomic_fetch_add(&c->front->group->watches, 1, __ATOMIC_RELAXED);
 }
 
-bool watches_fit(const struct call *c)
+bool watches_fit(struct call *c)
 {
     const struct session *s = c->session;
     unsigned keys = (unsigned)c->argc - 1;
@@ -94,8 +102,15 @@ bool watches_fit(const struct call *c)
     for (int i = 1; i < c->argc; i++)
         bytes += sizeof(struct watch) + sizeof(struct watched) + c->argv[i].len;
     unsigned max = s->front->clustered ? MACHINE_CONDITIONS_MAX : WATCHES_MAX;
-    return keys <= max && s->watch_count <= max - keys &&
-           bytes <= (uint64_t)s->front->settings->multi_bytes_max;
+    const struct settings *settings = s->front->settings;
+    if (keys > max || s->watch_count > max - keys || bytes > (uint64_t)settings->multi_bytes_max)
+        reply_error(c, "ERR too many keys are watched, or of more than multi-bytes-max bytes");
+    else if (settings->source[CONFIG_INDEX_multi_bytes_max] == FROM_DEFAULT &&
+             !shares_may_keep(c->node, WATCH_COPIES * s->watch_bytes, WATCH_COPIES * bytes))
+        reply_error(c, SHARES_KEPT_TEXT ", or set multi-bytes-max");
+    else
+        return true;
+    return false;
 }
 
 /* --- writes --- */
@@ -237,7 +252,7 @@ void watch_version_add(struct session *s, unsigned db, uint16_t partition, struc
     map_put(s->version_names, name_make(&name, db, key), v);
     s->versions_absent += stamp == 0;
     s->watch_count++;
-    s->watch_bytes += sizeof(*v) + key.len;
+    set_bytes(s, s->watch_bytes + sizeof(*v) + key.len);
 }
 
 void watch_clear(struct session *s)
@@ -250,7 +265,7 @@ void watch_clear(struct session *s)
     struct front_group *group = s->front->group;
     struct list_node *node;
     s->watch_count = 0;
-    s->watch_bytes = 0;
+    set_bytes(s, 0);
     while ((node = list_pop_front(&s->watches)) != NULL) {
         struct watch *w = list_entry(node, struct watch, link);
         struct front *owner = group->fronts[w->shard];

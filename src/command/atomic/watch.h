@@ -4,7 +4,7 @@
 #include "command/session_state.h"
 
 void watch_add(struct call *c, int arg); /* the key at argv[arg], which is resident */
-bool watches_fit(const struct call *c);  /* whether the WATCH's keys fit within the limits */
+bool watches_fit(struct call *c);        /* the WATCH's keys; if not, it replies with an error */
 void watch_clear(struct session *s);
 /* Whether a watched key was written or has expired since WATCH. */
 bool watch_broken(const struct session *s, uint64_t now_ms);

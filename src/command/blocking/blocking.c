@@ -16,12 +16,15 @@
 #include "command/dispatch.h"
 #include "command/gather.h"
 #include "command/relay_ops.h"
+#include "node/shares.h"
 
 #define FAILED_WAIT_PAUSE_US 250000
 #define TIMEOUT_MS_MAX       (UINT64_MAX / 4000) /* a longer timeout counts as infinite */
 #define REPLY_HEAD_BYTES     64                  /* classifies any reply but a line of marks */
 
 enum { TRY_NONE = -1, TRY_ALL = -2 }; /* other values are the index of a key */
+
+#define KEY_WAIT_BYTES 256 /* the memory of a wait for one key, beside its name */
 
 struct block_wait { /* for the keys of one partition */
     struct wait_call call;
@@ -41,6 +44,7 @@ struct block {
     struct list_node unblock_link; /* front.blocking.unblocked */
     struct blocking_args args;
     struct blocking_words words;
+    uint64_t bytes; /* for shares_keep() */
     uint64_t since_us;
     uint64_t until_us; /* monotonic deadline; UINT64_MAX: none */
     struct env_timer timer;
@@ -184,6 +188,7 @@ void blocking_free(struct session *s)
         metrics_sub(&metrics_of(s)->blocked_clients, 1);
     list_remove(&b->link);
     list_remove(&b->unblock_link);
+    shares_keep(s->front->node, b->bytes, 0);
     free(b->words.argv);
     free(b);
     s->block = NULL;
@@ -436,12 +441,22 @@ static bool tries_keys_apart(const struct call *c, const struct blocking_args *a
     return false;
 }
 
+static uint64_t block_bytes(const struct call *c)
+{
+    uint64_t bytes = 0;
+    for (int i = 0; i < c->key_count; i++)
+        bytes += KEY_WAIT_BYTES + 3 * c->keys[i].key.bytes.len; /* request, wait and map */
+    return bytes;
+}
+
 static void block_create(struct session *s, const struct call *c, const struct blocking_args *args)
 {
     struct env *env = s->shard->env;
     struct block *b = s->block = mem_zalloc(sizeof(*b) + args->keys * sizeof(b->keys[0]));
     b->session = s;
     b->args = *args;
+    b->bytes = block_bytes(c);
+    shares_keep(c->node, 0, b->bytes);
     b->words.argv = mem_alloc((size_t)c->argc * sizeof(*c->argv));
     b->since_us = env->ops->now_wall_us != NULL ? env->ops->now_wall_us(env)
                                                 : env->ops->now_wall_ms(env) * 1000;
@@ -472,6 +487,10 @@ enum verdict blocking_begin(struct session *s, struct call *c)
     }
     if (args.keys > BLOCKING_KEYS_MAX) {
         reply_error(c, "ERR a command can block on at most %d keys", BLOCKING_KEYS_MAX);
+        return VERDICT_DONE;
+    }
+    if (!shares_may_keep(c->node, 0, block_bytes(c))) {
+        reply_error(c, SHARES_KEPT_TEXT);
         return VERDICT_DONE;
     }
     if (gather_first(s))

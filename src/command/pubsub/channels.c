@@ -15,6 +15,7 @@ void channels_done(struct channels *c)
         CHECK(lookup_count(&c->topics[i]) == 0);
         lookup_free(&c->topics[i]);
     }
+    CHECK(c->bytes == 0);
     patterns_free(&c->patterns);
     lookup_free(&c->subscriptions);
     while (c->idle != NULL) {
@@ -48,6 +49,7 @@ static struct topic *topic_make(struct channels *c, enum topic_kind kind, uint64
     t->hash = hash;
     t->kind = (uint8_t)kind;
     list_init(&t->subscriptions);
+    c->bytes += topic_bytes(kind, name);
     lookup_add(&c->topics[kind], hash, t, &c->waste);
     if (kind == TOPIC_PATTERN)
         patterns_add(&c->patterns, &t->pattern, &c->waste);
@@ -59,6 +61,7 @@ static void topic_end(struct channels *c, struct topic *t)
     lookup_remove(&c->topics[t->kind], t->hash, t, &c->waste);
     if (t->kind == TOPIC_PATTERN)
         patterns_remove(&c->patterns, &t->pattern, &c->waste);
+    c->bytes -= topic_bytes(t->kind, t->pattern.text);
     t->waste.next = c->idle;
     c->idle = &t->waste;
     c->idle_count++;
@@ -133,6 +136,7 @@ struct subscription *channels_subscribe(struct channels *c, struct subscriber *s
     list_push_back(&t->subscriptions, &new->topic_link);
     list_push_back(&s->subscriptions[kind], &new->subscriber_link);
     s->count[kind]++;
+    c->bytes += SUBSCRIPTION_BYTES;
     __atomic_store_n(&t->subscribers, t->subscribers + 1, __ATOMIC_RELEASE);
     return new;
 }
@@ -146,6 +150,7 @@ void channels_unsubscribe(struct channels *c, struct subscription *subscription)
     list_remove(&subscription->subscriber_link);
     subscription->subscriber->count[t->kind]--;
     free(subscription);
+    c->bytes -= SUBSCRIPTION_BYTES;
     __atomic_store_n(&t->subscribers, t->subscribers - 1, __ATOMIC_RELEASE);
     if (t->subscribers == 0)
         topic_end(c, t);

@@ -48,7 +48,15 @@ struct channels {
     struct lookup_waste waste;
     struct lookup_waste_link *idle; /* topics without subscribers */
     uint64_t idle_count, seed;
+    uint64_t bytes; /* of the subscriptions and their topics, about */
 };
+
+/* The memory that a subscription and a topic take, with their entries in the tables. */
+#define SUBSCRIPTION_BYTES 112
+static inline uint64_t topic_bytes(enum topic_kind kind, struct slice name)
+{
+    return (kind == TOPIC_PATTERN ? 320 : 144) + name.len;
+}
 
 /* `seed` must be equal for all tables searched with one hash. `shared`: other threads read this
  * one. */

@@ -9,6 +9,7 @@
 #include "command/atomic/eval.h"
 #include "command/pubsub/pubsub_private.h"
 #include "command/relay_ops.h"
+#include "node/shares.h"
 
 #define FULL_RETRY_US 500
 #define TOPICS_FIRST  2
@@ -365,7 +366,7 @@ static bool more_waits(const struct front *f, uint64_t bytes)
 
 bool pubsub_full(const struct front *f)
 {
-    return more_waits(f, PUBSUB_QUEUE_BYTES_MAX);
+    return more_waits(f, shares_limit(f->node, SHARE_PUBSUB_QUEUE));
 }
 
 static void waiting_wake(struct pubsub *b)
@@ -535,7 +536,7 @@ bool pubsub_take(struct front *f, enum topic_kind kind, struct slice channel, st
 {
     if (pubsub_subscriptions(f) == 0)
         return true;
-    if (more_waits(f, PUBSUB_TAKEN_BYTES_MAX))
+    if (more_waits(f, shares_limit(f->node, SHARE_PUBSUB_EVENTS) / 2))
         return false;
     send_unasked(f, kind, channel, message, 0, false);
     return true;
@@ -547,7 +548,7 @@ void pubsub_tell(struct front *f, enum topic_kind kind, struct slice channel, st
     bool nodes = f->reach != NULL;
     if (!nodes && pubsub_subscriptions(f) == 0)
         return;
-    if (more_waits(f, PUBSUB_UNASKED_BYTES_MAX))
+    if (more_waits(f, shares_limit(f->node, SHARE_PUBSUB_EVENTS)))
         pubsub_drop(f, 1, PUBSUB_HERE);
     else
         send_unasked(f, kind, channel, message, turn, nodes);

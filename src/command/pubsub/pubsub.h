@@ -14,23 +14,21 @@
  * With redis-version 7.4 it gets it afterwards, like any other subscriber.
  *
  * No step monopolizes a turn: pattern matching, delivery and a long SUBSCRIBE each get up to
- * PUBSUB_SLICE_US per turn. Each shard's queue is bounded, and publishers wait while it is full. A
- * subscriber that does not read is closed at its output limit. */
+ * PUBSUB_SLICE_US per turn. A subscriber that does not read is closed at its output limit.
+ *
+ * Each shard's queue is bounded (node/shares.h). Publishers wait above SHARE_PUBSUB_QUEUE. Events,
+ * whose writers can't always wait, are dropped above SHARE_PUBSUB_EVENTS. Above half of that,
+ * messages from other nodes wait in route/pubsub_backlog.h. One message may exceed a limit. */
 #pragma once
 
 #include "call/call.h"
 #include "command/pubsub/channels.h"
 #include "wire/reply.h"
 
-#define PUBSUB_HERE            "subscribers here"
-#define PUBSUB_NAME_BYTES      64 /* limit on a node's name in log lines */
+#define PUBSUB_HERE       "subscribers here"
+#define PUBSUB_NAME_BYTES 64 /* limit on a node's name in log lines */
 
-#define PUBSUB_SLICE_US        2000
-#define PUBSUB_QUEUE_BYTES_MAX (UINT64_C(16) << 20) /* per shard; one message may exceed it */
-/* The queue limit for messages from other nodes. Further ones wait in route/pubsub_backlog.h. */
-#define PUBSUB_TAKEN_BYTES_MAX (UINT64_C(32) << 20)
-/* The queue limit for events, whose writers can't always wait. Further events are dropped. */
-#define PUBSUB_UNASKED_BYTES_MAX (UINT64_C(64) << 20)
+#define PUBSUB_SLICE_US   2000
 
 struct delivery;
 struct publish;

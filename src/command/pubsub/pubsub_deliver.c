@@ -11,6 +11,7 @@
 #include "command/pending.h"
 #include "command/pubsub/pubsub_private.h"
 #include "command/sentinel.h"
+#include "node/shares.h"
 
 #define SHARE_BYTES_MIN 1024 /* shorter messages are copied into each queue */
 #define CLOCK_EACH      64   /* subscribers served between two clock reads */
@@ -202,11 +203,20 @@ static void look_subscribed(struct session *s)
 void pubsub_subscribe(struct session *s, enum topic_kind kind, struct slice name)
 {
     struct pubsub_client *client = pubsub_client(s);
-    struct subscription *new =
-        channels_subscribe(&s->front->pubsub->channels, &client->subscriber, kind, name);
+    struct channels *c = &s->front->pubsub->channels;
+    uint64_t before = c->bytes;
+    struct subscription *new = channels_subscribe(c, &client->subscriber, kind, name);
+    shares_keep(s->front->node, before, c->bytes);
     if (new != NULL)
         new->since = __atomic_load_n(&s->front->group->pubsub_serial, __ATOMIC_SEQ_CST);
     s->subscribed = true;
+}
+
+static void unsubscribe(struct pubsub *b, struct subscription *subscription)
+{
+    uint64_t before = b->channels.bytes;
+    channels_unsubscribe(&b->channels, subscription);
+    shares_keep(b->front->node, before, b->channels.bytes);
 }
 
 void pubsub_unsubscribe(struct session *s, enum topic_kind kind, struct slice name)
@@ -217,7 +227,7 @@ void pubsub_unsubscribe(struct session *s, enum topic_kind kind, struct slice na
     const struct topic *t = channels_find(c, kind, channels_hash(c->seed, name), name);
     struct subscription *subscription = channels_subscription(c, &s->pubsub->subscriber, t);
     if (subscription != NULL)
-        channels_unsubscribe(c, subscription);
+        unsubscribe(s->front->pubsub, subscription);
     look_subscribed(s);
 }
 
@@ -228,8 +238,8 @@ static bool client_leave(struct pubsub *b, struct pubsub_client *client, uint64_
     unsigned removed = 0;
     for (unsigned kind = 0; kind < TOPIC_KINDS; kind++) {
         while (s->count[kind] > 0) {
-            channels_unsubscribe(&b->channels, list_entry(list_first(&s->subscriptions[kind]),
-                                                          struct subscription, subscriber_link));
+            unsubscribe(b, list_entry(list_first(&s->subscriptions[kind]), struct subscription,
+                                      subscriber_link));
             if (++removed % CLOCK_EACH == 0 && front_now_us(b->front) >= end_us)
                 return false;
         }
