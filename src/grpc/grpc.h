@@ -10,7 +10,7 @@
  * a client's calls before the client. Everything runs on the shard's thread. A host callback must
  * not call back into the port.
  *
- * Limits. Requests and watchers may use GRPC_CLIENT_BYTES_MAX per client and GRPC_PORT_BYTES_MAX in
+ * Limits. Requests and watchers may use GRPC_CLIENT_BYTES_MAX per client and SHARE_ETCD_REQUESTS in
  * total; more is refused. Each client may always use GRPC_CLIENT_BYTES_MIN, and gets no more until
  * one of its calls is authenticated. Large requests wait for their window instead. Unsent responses
  * count towards client-output-memory. */
@@ -23,7 +23,6 @@
 #define GRPC_WINDOW_STEP      (16u << 10)
 #define GRPC_CLIENT_BYTES_MIN (64u << 10)
 #define GRPC_CLIENT_BYTES_MAX (64u << 20)
-#define GRPC_PORT_BYTES_MAX   (256u << 20)
 #define GRPC_INCOMPLETE_S     10 /* time to send a request */
 
 struct front;

@@ -13,6 +13,7 @@
 #include "grpc/private.h"
 #include "grpc/tail.h"
 #include "grpc/watch.h"
+#include "node/shares.h"
 
 #define CLIENT_OUTPUT_BYTES_MAX (64u << 20) /* beyond it the client's reads and watchers wait */
 #define UNREAD_S                2           /* output stuck for this long counts as unread */
@@ -22,8 +23,9 @@
 bool grpc_client_fits(const struct grpc_client *client, uint64_t bytes)
 {
     uint64_t own = client->bytes + bytes;
+    uint64_t all_max = shares_limit(client->port->front->node, SHARE_ETCD_REQUESTS);
     return own <= GRPC_CLIENT_BYTES_MIN || (client->admitted && own <= GRPC_CLIENT_BYTES_MAX &&
-                                            client->port->bytes + bytes <= GRPC_PORT_BYTES_MAX);
+                                            client->port->bytes + bytes <= all_max);
 }
 
 void grpc_client_count(struct grpc_client *client, int64_t bytes)

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "command/pubsub/pubsub.h"
+#include "node/shares.h"
 #include "route/pubsub_nodes.h"
 #include "route/reach.h"
 
@@ -47,7 +48,7 @@ void pubsub_backlog_add(struct front *f, struct slice messages)
     if (r != NULL && r->backlog == NULL)
         r->backlog = mem_zalloc(sizeof(*r->backlog));
     struct pubsub_backlog *b = r != NULL ? r->backlog : NULL; /* NULL right after joining */
-    if (b == NULL || b->bytes + bytes > PUBSUB_BACKLOG_BYTES_MAX) {
+    if (b == NULL || b->bytes + bytes > shares_limit(f->node, SHARE_PUBSUB_BACKLOG)) {
         pubsub_drop(f, pubsub_nodes_count(messages), PUBSUB_HERE);
         return;
     }

@@ -2,17 +2,14 @@
  * happens after a pause of this node, when everything published meanwhile arrives at once.
  *
  * Messages wait in wire format, which takes far less memory than queuing them for subscribers. They
- * are delivered in order, for up to PUBSUB_SLICE_US a turn. Messages beyond the limit are dropped,
- * counted and logged. */
+ * are delivered in order, for up to PUBSUB_SLICE_US a turn. Messages beyond SHARE_PUBSUB_BACKLOG
+ * are dropped, counted and logged. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "base/slice.h"
-
-/* Per shard. Holds the send queues of two peers at the default pubsub-peer-bytes. */
-#define PUBSUB_BACKLOG_BYTES_MAX (UINT64_C(128) << 20)
 
 struct front;
 struct reach;

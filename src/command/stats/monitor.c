@@ -7,6 +7,7 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "command/atomic/multi.h"
+#include "node/shares.h"
 #include "wire/resp_quote.h"
 
 #define CARRIED_AT_MAX 5 /* last index of a wrapped command: AT LOCAL MAXSTALE n STALENESS cmd */
@@ -73,7 +74,8 @@ static void on_lines(struct env_task *task, struct shard *on)
 static void inbox_add(struct front *f, unsigned shard, struct slice lines)
 {
     struct monitor_inbox *inbox = &f->group->monitor_inboxes[shard];
-    if (__atomic_load_n(&inbox->bytes, __ATOMIC_RELAXED) > MONITOR_INBOX_BYTES_MAX) {
+    if (__atomic_load_n(&inbox->bytes, __ATOMIC_RELAXED) >
+        shares_limit(f->node, SHARE_MONITOR_INBOX)) {
         __atomic_store_n(&inbox->overflowed, true, __ATOMIC_RELEASE);
         return;
     }

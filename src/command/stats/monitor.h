@@ -12,14 +12,13 @@
  * not guarantee that, and a script's calls could overtake its EVAL.
  *
  * No command waits for a monitor. One that falls behind is closed, at its output limit or at
- * MONITOR_INBOX_BYTES_MAX. Without monitors a command costs one atomic load. */
+ * SHARE_MONITOR_INBOX. Without monitors a command costs one atomic load. */
 #pragma once
 
 #include "command/session_state.h"
 
-#define MONITOR_LINE_BYTES      (60u << 10) /* the arguments beyond it are only counted */
-#define MONITOR_SCRIPT_BYTES    (1u << 20)  /* per script run; further calls are only counted */
-#define MONITOR_INBOX_BYTES_MAX (UINT64_C(32) << 20)
+#define MONITOR_LINE_BYTES   (60u << 10) /* the arguments beyond it are only counted */
+#define MONITOR_SCRIPT_BYTES (1u << 20)  /* per script run; further calls are only counted */
 
 struct monitor_inbox *monitor_inboxes_create(void); /* for struct front_group */
 void monitor_inboxes_free(struct monitor_inbox *inboxes);

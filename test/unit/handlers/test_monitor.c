@@ -2,6 +2,7 @@
  * with those of Redis. */
 #include "command/stats/monitor.h"
 #include "handlers/fake_fixture.h"
+#include "node/shares.h"
 
 static struct fake_client *monitor;
 static struct buffer seen;
@@ -138,7 +139,8 @@ static void test_a_full_inbox_closes_its_monitors(void **state)
 {
     static const uint8_t lines[1 << 20];
     fake_expect(client, "CONFIG SET client-output-buffer-limit \"pubsub 0 0 0\"\r\n", "+OK\r\n");
-    for (uint64_t sent = 0; sent < 2 * MONITOR_INBOX_BYTES_MAX; sent += sizeof(lines))
+    uint64_t bytes_max = shares_limit(client->home->front->node, SHARE_MONITOR_INBOX);
+    for (uint64_t sent = 0; sent < 2 * bytes_max; sent += sizeof(lines))
         monitor_send(client->home->front, slice_make(lines, sizeof(lines)));
     fake_settle(client);
     assert_true(monitor->killed);
