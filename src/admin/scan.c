@@ -35,6 +35,7 @@
 #include "command/pending.h"
 #include "command/scan/scan_cursors.h"
 #include "command/session_state.h"
+#include "node/shares.h"
 #include "ring/slot.h"
 #include "route/reach.h"
 #include "store/engine_merge.h"
@@ -42,21 +43,20 @@
 #include "types/head.h"
 #include "wire/version.h"
 
-#define KEYS_BATCH_ROWS      4096
-#define KEYS_REPLY_BYTES_MAX (UINT64_C(256) << 20)
-#define KEYS_MEMORY_PART     16 /* of the node's memory, for a reply that was not measured */
-#define TRY_BATCH_PART       4  /* of that, for a batch: collecting and merging copy its rows */
-#define MEASURE_BATCH_BYTES  (UINT64_C(4) << 20)
-#define SCAN_ROWS_DEFAULT    10
-#define SCAN_ROWS_MAX        65536 /* of one call, whatever COUNT says */
-#define SCAN_DEAD_ROWS_MAX   4096  /* of one batch, unless COUNT is higher */
-#define PART_DEAD_ROWS_MIN   64    /* ... but each of its partitions may pass so many */
-#define SPAN_GROWTH          16    /* at most, a batch: the next partitions may be fuller */
-#define VALUES_SPAN_MAX      4 /* partitions at once: each gives its first value, however large */
-#define BATCH_BYTES_MAX      (UINT64_C(64) << 20)
-#define BULK_HEADER_MAX      32 /* $, a length and two line ends */
-#define ANY_TYPE             (-1)
-#define UNKNOWN_TYPE         256 /* no key has it */
+#define KEYS_BATCH_ROWS     4096
+#define KEYS_MEMORY_PART    16 /* of the node's memory, for a reply that was not measured */
+#define TRY_BATCH_PART      4  /* of that, for a batch: collecting and merging copy its rows */
+#define MEASURE_BATCH_BYTES (UINT64_C(4) << 20)
+#define SCAN_ROWS_DEFAULT   10
+#define SCAN_ROWS_MAX       65536 /* of one call, whatever COUNT says */
+#define SCAN_DEAD_ROWS_MAX  4096  /* of one batch, unless COUNT is higher */
+#define PART_DEAD_ROWS_MIN  64    /* ... but each of its partitions may pass so many */
+#define SPAN_GROWTH         16    /* at most, a batch: the next partitions may be fuller */
+#define VALUES_SPAN_MAX     4 /* partitions at once: each gives its first value, however large */
+#define BATCH_BYTES_MAX     (UINT64_C(64) << 20)
+#define BULK_HEADER_MAX     32 /* $, a length and two line ends */
+#define ANY_TYPE            (-1)
+#define UNKNOWN_TYPE        256 /* no key has it */
 
 enum pass { PASS_GATHER, PASS_TRY, PASS_MEASURE };
 
@@ -430,7 +430,7 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
             g->measured_bytes += g->len;
             g->len = 0;
         }
-        if (!g->scan && g->measured_bytes + g->len > KEYS_REPLY_BYTES_MAX) {
+        if (!g->scan && g->measured_bytes + g->len > shares_limit(c->node, SHARE_KEYS_REPLY)) {
             g->finished = true;
             reply_scan_error(c, ST_LIMIT);
         } else if (!advance(c, &taken) || has_enough(c)) {
@@ -452,7 +452,8 @@ static void keys_by_pattern(struct call *c, struct slice pattern)
     g->match = !glob_is_all(pattern);
     uint64_t bytes =
         __atomic_load_n(&c->node->large.memory_bytes, __ATOMIC_RELAXED) / KEYS_MEMORY_PART;
-    g->try_bytes = bytes < KEYS_REPLY_BYTES_MAX ? bytes : KEYS_REPLY_BYTES_MAX;
+    uint64_t bytes_max = shares_limit(c->node, SHARE_KEYS_REPLY);
+    g->try_bytes = bytes < bytes_max ? bytes : bytes_max;
     begin_pass(c, bytes != 0 ? PASS_TRY : PASS_GATHER);
     drive(c);
 }

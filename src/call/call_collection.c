@@ -14,10 +14,10 @@
 #include "call/limits.h"
 #include "call/place.h"
 #include "node/config.h"
+#include "node/shares.h"
 #include "store/cold_keys.h"
 
 #define REPLY_MEBIBYTES_MAX 64
-#define HELD_MEBIBYTES_MAX  128   /* a sort needs twice this memory */
 #define COLD_NODES_MAX      8192  /* cold rows that a run requests, and one for each row it read */
 #define REACHED_KEYS_MAX    32768 /* limit of call_reach() in a cluster: each key may need a lock */
 #define GOING_ROUNDS        1024  /* calls of call_going() between two clock reads */
@@ -291,7 +291,7 @@ static uint64_t key_rows_bytes(const struct run *run, const struct open_key *k)
 bool call_may_hold(struct call *c, uint64_t bytes)
 {
     struct run *run = run_of(c->trees);
-    if (bytes > (uint64_t)HELD_MEBIBYTES_MAX << 20)
+    if (bytes > shares_limit(c->node, SHARE_SORTED))
         fail(run, exceed(run, REFUSAL_SORT_BYTES));
     return !run->rows.stopped;
 }
@@ -635,7 +635,7 @@ static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_
     case REFUSAL_SORT_BYTES:
         call_refuse(c, limit,
                     "ERR The command would sort more than %u MiB, and has changed nothing. %s",
-                    HELD_MEBIBYTES_MAX, way_out(c));
+                    (unsigned)(shares_limit(c->node, SHARE_SORTED) >> 20), way_out(c));
         break;
     case REFUSAL_SORT_KEYS:
         call_refuse(

@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "node/node.h"
+#include "node/shares.h"
 #include "script/script.h"
 #include "store/cold_keys.h"
 
@@ -15,7 +16,6 @@
 #define BATCH_BYTES (UINT64_C(1) << 20)
 /* Limit on a list's key names in one shard. A larger reply would be refused anyway. */
 #define NAMES_BYTES_MAX SCRIPT_REPLY_BYTES_MAX
-#define LISTS_BYTES_MAX (UINT64_C(256) << 20) /* total for all lists on the node */
 #define HEAD_BYTES      13 /* u32 length | u64 expire_ms | u8 type, before each name */
 
 struct part { /* one shard's part of a list; used by its thread or while it is held */
@@ -163,7 +163,7 @@ static void part_check_bytes(struct part *p)
 {
     uint64_t all = part_count_bytes(p);
     if (p->names.len > NAMES_BYTES_MAX || p->written.bytes > NAMES_BYTES_MAX ||
-        all > LISTS_BYTES_MAX)
+        all > shares_limit(p->on->node, SHARE_KEY_LISTS))
         part_fail(p, ST_LIMIT);
 }
 

@@ -1,7 +1,7 @@
 /* LCS: the longest common subsequence of two strings, as Redis 7.0 answers it.
  *
  * Wagner and Fischer's table of lengths (1974), (a+1) x (b+1) numbers of 32 bits, row major; walked
- * back from its end. Its size is bounded: LCS_TABLE_BYTES_MAX. */
+ * back from its end. Its size is bounded: SHARE_LCS_TABLE. */
 #include <stdlib.h>
 
 #include "base/buffer.h"
@@ -11,8 +11,9 @@
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "handlers/keywords.h"
+#include "node/shares.h"
 
-#define LCS_TABLE_BYTES_MAX (256u << 20)
+#define LCS_TABLE_BYTES_MAX (256u << 20) /* in an entry, where all replicas must agree */
 
 struct lcs_options {
     bool length, indexes, with_match_length;
@@ -51,10 +52,10 @@ static bool options_parse(struct call *c, struct lcs_options *o)
 }
 
 /* Fills the table; the caller frees it. NULL: too large. */
-static uint32_t *table_fill(struct slice a, struct slice b)
+static uint32_t *table_fill(struct slice a, struct slice b, uint64_t bytes_max)
 {
     size_t width = b.len + 1;
-    if (a.len + 1 > LCS_TABLE_BYTES_MAX / sizeof(uint32_t) / width)
+    if (a.len + 1 > bytes_max / sizeof(uint32_t) / width)
         return NULL;
     uint32_t *table = mem_alloc((a.len + 1) * width * sizeof(uint32_t));
     memset(table, 0, width * sizeof(uint32_t));
@@ -145,7 +146,9 @@ void cmd_lcs(struct call *c)
     struct lcs_options o;
     if (!options_parse(c, &o))
         return;
-    MEM_AUTO uint32_t *table = table_fill(ra.value, rb.value);
+    uint64_t bytes_max =
+        call_in_entry(c) ? LCS_TABLE_BYTES_MAX : shares_limit(c->node, SHARE_LCS_TABLE);
+    MEM_AUTO uint32_t *table = table_fill(ra.value, rb.value, bytes_max);
     if (table == NULL) {
         call_refuse(c, REFUSAL_LCS_BYTES,
                     "ERR Insufficient memory, failed allocating transient memory for LCS");
