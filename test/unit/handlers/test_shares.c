@@ -1,0 +1,158 @@
+/* Limits that follow the node's memory (node/shares.h). Those that refuse ignore maxmemory. */
+#include <stdio.h>
+
+#include "command/atomic/eval.h"
+#include "command/tracking/tracking.h"
+#include "handlers/fake_fixture.h"
+#include "node/shares.h"
+
+#define MIB        (UINT64_C(1) << 20)
+#define NAME_BYTES 1000
+#define NAMES      20
+#define CLIENTS    400
+#define FULL_TEXT  "more than an eighth of this node's memory"
+
+static void set_memory(uint64_t maxmemory, uint64_t machine_bytes)
+{
+    node->node->large.memory_bytes = maxmemory;
+    node->node->large.machine_bytes = machine_bytes;
+}
+
+/* Sends NAMES long names that were not used before. */
+static struct slice ask_names(struct fake_client *c, const char *head, const char *each,
+                              const char *tail)
+{
+    static unsigned number;
+    BUFFER_AUTO struct buffer line = {0};
+    buffer_append_str(&line, head);
+    for (unsigned i = 0; i < NAMES; i++)
+        buffer_printf(&line, "%s %0*u", each, NAME_BYTES, number++);
+    buffer_append(&line, tail, strlen(tail) + 1);
+    return ask(c, (const char *)line.data);
+}
+
+/* Returns how many clients could send the command and stay. Their memory is free afterwards. */
+static unsigned admitted(const char *head, const char *each, const char *tail)
+{
+    struct fake_client *clients[CLIENTS];
+    unsigned count = 0;
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        clients[i] = fake_connect(node, i % node->count);
+        struct slice reply = ask_names(clients[i], head, each, tail);
+        assert_true(contains(reply, FULL_TEXT) || !contains(reply, "-ERR"));
+        count += !contains(reply, FULL_TEXT);
+    }
+    assert_true(contains(ask(client, "WATCH short"), "+OK"));
+    assert_true(contains(ask(client, "UNWATCH"), "+OK"));
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        fake_disconnect(clients[i]);
+        ask(client, "PING");
+    }
+    assert_int_equal(node->node->kept_bytes, 0);
+    return count;
+}
+
+static void check_kept(const char *head, const char *each, const char *tail, const char *setting)
+{
+    set_memory(16 * MIB, 1024 * MIB);
+    assert_int_equal(admitted(head, each, tail), CLIENTS);
+    set_memory(16 * MIB, 16 * MIB);
+    assert_in_range(admitted(head, each, tail), 25, 2 * MIB / (NAMES * NAME_BYTES - 4096));
+    if (setting == NULL)
+        return;
+    assert_true(contains(ask(client, setting), "+OK"));
+    assert_int_equal(admitted(head, each, tail), CLIENTS);
+}
+
+static void test_subscriptions(void **state)
+{
+    check_kept("PSUBSCRIBE", "", "", NULL);
+    check_kept("SUBSCRIBE", "", "", "CONFIG SET pubsub-subscriptions-max 100000");
+}
+
+static void test_watched_keys(void **state)
+{
+    check_kept("WATCH", "", "", "CONFIG SET multi-bytes-max 1mb");
+}
+
+static void test_blocked_clients(void **state)
+{
+    check_kept("BLPOP", "", " 0", NULL);
+}
+
+static void test_prefixes(void **state)
+{
+    check_kept("CLIENT TRACKING ON BCAST", " PREFIX", "", NULL);
+}
+
+static uint64_t tracked_after_reads(void)
+{
+    for (unsigned i = 0; i < 8 * MIB / (NAMES * NAME_BYTES); i++)
+        ask_names(client, "EXISTS", "", "");
+    return tracking_counts(client->home->front).keys * NAME_BYTES;
+}
+
+static void test_tracked_keys(void **state)
+{
+    set_memory(128 * MIB, 8192 * MIB);
+    ask(client, "HELLO 3");
+    ask(client, "CLIENT TRACKING ON");
+    assert_in_range(tracked_after_reads(), 3 * MIB, 4 * MIB);
+    assert_true(contains(buffer_slice(&client->out), "invalidate"));
+    ask(client, "CONFIG SET tracking-table-max-keys 1000000");
+    assert_true(tracked_after_reads() > 10 * MIB);
+}
+
+/* Sends 8 MiB of different scripts, and returns the memory that the client's shard keeps. */
+static uint64_t kept_after_scripts(const char *head, const char *tail)
+{
+    for (unsigned i = 0; i < 8 * MIB / (NAMES * NAME_BYTES); i++)
+        assert_false(contains(ask_names(client, head, "", tail), "-ERR"));
+    return eval_bytes(client->home->front);
+}
+
+static void test_script_texts(void **state)
+{
+    char evalsha[64];
+    set_memory(3 * 32 * MIB, 8192 * MIB);
+    struct slice sha1 = ask(client, "SCRIPT LOAD \"return 7\"");
+    snprintf(evalsha, sizeof(evalsha), "EVALSHA %.40s 0", sha1.data + strlen("$40\r\n"));
+    assert_in_range(kept_after_scripts("EVAL \"return #'", "'\" 0"), MIB, 4 * MIB);
+    assert_in_range(kept_after_scripts("SCRIPT LOAD \"return #'", "'\""), 8 * MIB, 12 * MIB);
+    assert_in_range(kept_after_scripts("EVAL \"return #'", "'\" 0"), 9 * MIB, 12 * MIB);
+    assert_true(contains(ask(client, evalsha), ":7"));
+    ask(client, "CONFIG SET script-cache-bytes 64mb");
+    assert_true(kept_after_scripts("EVAL \"return #'", "'\" 0") > 16 * MIB);
+}
+
+static void test_one_command(void **state)
+{
+    ask(client, "SETRANGE a 1000 x");
+    ask(client,
+        "EVAL \"for i = 1, 400 do redis.call('rpush', 'l', ('x'):rep(100):byte(1, -1)) end\" 1 l");
+    for (unsigned i = 0; i < 150; i++)
+        ask_names(client, "MSET", "", "");
+    const char *const commands[][2] = {{"LCS a a LEN", "Insufficient memory"},
+                                       {"SORT l ALPHA", "would sort more than 1 MiB"}};
+    for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+        set_memory(16 * MIB, 1024 * MIB);
+        assert_false(contains(ask(client, commands[i][0]), "-ERR"));
+        set_memory(16 * MIB, 16 * MIB);
+        assert_true(contains(ask(client, commands[i][0]), commands[i][1]));
+    }
+    set_memory(8 * MIB, 1024 * MIB);
+    assert_true(contains(ask(client, "KEYS 0*"), "*1500\r\n"));
+    set_memory(8 * MIB, 8 * MIB);
+    assert_true(contains(ask(client, "KEYS 0*"), "would be too large"));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_sharded, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_subscriptions), TEST(test_watched_keys), TEST(test_blocked_clients),
+        TEST(test_prefixes),      TEST(test_tracked_keys), TEST(test_script_texts),
+        TEST(test_one_command),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
