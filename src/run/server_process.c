@@ -41,6 +41,9 @@ static uint64_t heap_unused_bytes(void)
 
 void server_process_trim(uint64_t unused_bytes_max)
 {
+    struct rusage usage; /* far cheaper than the allocator's figures */
+    if (getrusage(RUSAGE_SELF, &usage) == 0 && (uint64_t)usage.ru_maxrss << 10 <= unused_bytes_max)
+        return;
     if (heap_unused_bytes() > unused_bytes_max)
         mallctl("arena.4096.purge", NULL, NULL, NULL, 0); /* 4096: MALLCTL_ARENAS_ALL */
 }
