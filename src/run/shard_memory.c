@@ -13,7 +13,7 @@
 #define LEND_US       60000000 /* flushes and compactions follow a write */
 #define LARGE_COPIES  16       /* about half to replicate a value, and half in the cold tier */
 
-#define CHECK_US      1000
+#define CHECK_US      4000
 #define CLIENT_BYTES  (16u << 10) /* a connection with short requests and replies */
 
 /* Parts of the memory. The main thread trims at half as much unused heap, so a shard spends its

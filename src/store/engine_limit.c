@@ -2,14 +2,16 @@
 
 #include "store/engine_private.h"
 
-#define EVICT_STEP_ROWS 4096 /* eviction work per turn, in rows */
-#define SLACK_PART      32
-#define COLD_KEYS_PART  32 /* the cold-key filter may use up to 1/32 of the cache */
-#define NEVER_LENT_PART 8
-#define POOL_LOAN_PART  2 /* of the cache */
-#define ROW_BYTES_MIN   40
-#define ROW_SORT_BYTES  16 /* what a flush needs for each row */
-#define EVICT_LAG_BYTES (UINT64_C(2) * TABLE_CHUNK_BYTES)
+#define EVICT_STEP_ROWS     4096 /* eviction work per turn, in rows */
+#define SLACK_PART          32
+#define COLD_KEYS_PART      32 /* the cold-key filter may use up to 1/32 of the cache */
+#define NEVER_LENT_PART     8
+#define POOL_LOAN_PART      2 /* of the cache */
+#define YIELD_SKIPS         15
+#define YIELD_WRITTEN_BYTES (64u << 10)
+#define ROW_BYTES_MIN       40
+#define ROW_SORT_BYTES      16 /* what a flush needs for each row */
+#define EVICT_LAG_BYTES     (UINT64_C(2) * TABLE_CHUNK_BYTES)
 
 static uint64_t min(uint64_t a, uint64_t b)
 {
@@ -41,6 +43,7 @@ void engine_resize(struct engine *e, uint64_t table_bytes, uint64_t cache_bytes,
     e->options.cache_bytes = cache_bytes;
     e->limit.strict = strict;
     e->limit.pooled = false;
+    e->limit.yield_skips = 0;
     e->limit.table_bytes = table_bytes;
     hash_filter_limit(&e->cold_keys, cache_bytes / COLD_KEYS_PART);
     table_cache_resize(e->table, e->tier != NULL ? cache_bytes : 0);
@@ -52,6 +55,7 @@ void engine_pool(struct engine *e)
 {
     CHECK(e->limit.strict);
     e->limit.pooled = true;
+    e->limit.yield_skips = 0;
 }
 
 void engine_pool_extend(struct engine *e, uint64_t bytes)
@@ -71,6 +75,8 @@ void engine_cache_keep(struct engine *e, bool keep)
 
 void engine_cache_lend(struct engine *e, uint64_t bytes)
 {
+    if (bytes != e->limit.lent_bytes)
+        e->limit.yield_skips = 0;
     e->limit.lent_bytes = bytes;
 }
 
@@ -139,6 +145,7 @@ static void cache_yield(struct engine *e)
     if (table.clean_bytes > cache_bytes + EVICT_LAG_BYTES && unflushed > l->unflushed_bytes)
         table_step(e->table, (unsigned)((unflushed - l->unflushed_bytes) / ROW_BYTES_MIN));
     l->unflushed_bytes = unflushed;
+    l->yield_skips = l->pooled ? 0 : YIELD_SKIPS; /* without a pool, its size changes slowly */
 }
 
 /* --- without a tier --- */
@@ -210,7 +217,10 @@ bool engine_limit_turn(struct engine *e)
 {
     if (e->limit.watcher != NULL)
         return evict_turn(e);
-    if (e->tier != NULL)
+    struct engine_limit *l = &e->limit;
+    if (l->yield_skips > 0 && engine_unflushed_bytes(e) - l->unflushed_bytes < YIELD_WRITTEN_BYTES)
+        l->yield_skips--;
+    else if (e->tier != NULL)
         cache_yield(e);
     return false;
 }

@@ -180,6 +180,7 @@ struct engine_limit {
     bool strict;         /* engine_resize() */
     struct engine_evictions *watcher; /* NULL: engine_limit() does not apply */
     uint64_t bytes, ceiling_bytes;    /* of table_usage(): the limit, and where writers wait */
+    unsigned yield_skips;             /* turns that may go by without sizing the cache */
     uint64_t lent_bytes;              /* engine_cache_lend() */
     uint64_t longest_bytes;           /* engine_take_longest() */
     bool pooled;                      /* engine_pool() */
