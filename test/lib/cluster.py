@@ -138,11 +138,12 @@ class Cluster:
     """`expect`: all found it together; else the first stands alone and the others join it. `alone`: only the first
     is started. `extra`: flags of every node; `fsync` as in Server; `program`: another build of torcd. `failover`: the election
     timeout is the default one, so that a lost leader is replaced at once, and on a busy machine any leader may be. `each`: a list
-    of further flags for each node."""
+    of further flags for each node. `limit`: a container.Limit that holds every node."""
 
     def __init__(self, nodes=3, expect=True, alone=False, extra=(), fsync="everysec", net=None, env=None, form=True,
-                 program=None, failover=False, each=None):
+                 program=None, failover=False, each=None, limit=None):
         self.net = net
+        self.limit = limit
         self.fsync = fsync
         self.failover = failover
         self.extra = ([] if failover else STEADY) + list(extra)
@@ -206,6 +207,8 @@ class Cluster:
             flags += ["--address", node.host, "--peer-address", node.host, "--cluster-secret", SECRET,
                       "--no-protected-mode"]
         node.extra = flags
+        if self.limit:
+            self.limit.hold(node)
         self.nodes.append(node)
         return node
 
