@@ -29,14 +29,14 @@ def clock(seconds):
 
 
 class SteadyCluster(Cluster):
-    """`step_s`: the longest that any wait may take."""
+    """`step_s`: the longest that any wait may take. Waits also fail once `limit` has killed a node."""
 
-    def __init__(self, nodes, extra, step_s=WAIT_S):
+    def __init__(self, nodes, extra, step_s=WAIT_S, limit=None):
         self.step_s = step_s
         self.clients = []
         self.marks = 0
         self.making = threading.Lock()
-        super().__init__(nodes, extra=extra)
+        super().__init__(nodes, extra=extra, limit=limit)
 
     def make(self, extra=()):
         with self.making:  # steps that overlap may both add a node
@@ -51,6 +51,8 @@ class SteadyCluster(Cluster):
             raise Failure("%s\nwhile waiting for: %s\n%s" % (trouble, what, self.describe()))
 
     def _trouble(self):
+        if self.limit and self.limit.killed:
+            return "n%d was killed at its memory limit" % (self.limit.killed[0].index + 1)
         for client in self.clients:
             if client.crash:
                 return "client %s: %s: %s" % (client.name, type(client.crash).__name__, client.crash)
@@ -106,6 +108,8 @@ class SteadyCluster(Cluster):
             yield
             self.wait_served()
         except Exception as error:
+            if self.limit and self.limit.killed:
+                error.add_note(self._trouble())
             error.add_note("in the step `%s`, after %.0f s" % (name, time.monotonic() - begin))
             raise
         finally:
