@@ -1,59 +1,14 @@
-"""Many connections on one thread, which send requests and read the replies at the same time. Replies are checked for their form and
-dropped as they come, so gigabytes of them take little time and memory."""
+"""Many connections on one thread, which send requests and read the replies at the same time."""
 
 import collections
 import selectors
 import socket
 import struct
 
-from recipes import KINDS
 from report import WAIT_S, Failure, check
+from scanner import Scanner
 
 READ_BYTES = 1 << 20
-
-# `kind`: as in recipes.py, or "error". `error`: the text of the first error in the reply, also within an array, or None.
-Reply = collections.namedtuple("Reply", "kind error")
-
-
-class Scanner:
-    """Splits a stream of RESP2 into replies."""
-
-    def __init__(self):
-        self.replies = []
-        self.rest = b""  # the beginning of a line
-        self.skip = 0  # bytes of a string that are still to come
-        self.open = 0  # items of this reply that are still to come
-        self.kind = self.error = None
-
-    def feed(self, data, end):
-        if self.rest:
-            data, self.rest = self.rest + data[:end], b""
-            end = len(data)
-        at = 0
-        while at + self.skip <= end:
-            at, self.skip = at + self.skip, 0
-            if self.kind and not self.open:
-                self.replies.append(Reply(self.kind, self.error))
-                self.kind = self.error = None
-            line_end = data.find(b"\r\n", at, end)
-            if line_end < 0:
-                self.rest = bytes(data[at:end])
-                return
-            self._line(bytes(data[at:at + 1]), data[at + 1:line_end])
-            at = line_end + 2
-        self.skip -= end - at
-
-    def _line(self, mark, text):
-        size = int(text) if mark in b"$*" else 0
-        if not self.kind:
-            self.kind, self.open = "error" if mark == b"-" else "nil" if size < 0 else KINDS[mark], 1
-        self.open -= 1
-        if mark == b"-":
-            self.error = self.error or text.decode("latin-1")
-        elif mark == b"*":
-            self.open += max(size, 0)
-        elif mark == b"$" and size >= 0:
-            self.skip = size + 2
 
 
 class Crowd:

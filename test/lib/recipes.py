@@ -229,7 +229,6 @@ NO_DATA = {"lolwut", "spublish", "ssubscribe", "sunsubscribe",
            "backup|endsessions", "keyspace|create", "keyspace|alter", "keyspace|drop",
            "function|load", "function|delete", "function|restore", "function|flush"}
 CONTAINERS = {"OBJECT", "MEMORY", "XGROUP", "XINFO", "ETCD", "CHANGES"}
-KINDS = {b"+": "ok", b":": "int", b"$": "str", b"*": "list"}
 COLLECTIONS = {"$h", "$l", "$e", "$z", "$x", "$etcd"}
 KEYSPACES = {"feed": ["HISTORY", 3600], "siblings": ["MODE", "quorum", "SIBLINGS"], "quorum": ["MODE", "quorum"]}
 SCRIPT = "local value for _, key in ipairs(KEYS) do value = redis.call('GET', key) end return value"
