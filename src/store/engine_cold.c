@@ -11,7 +11,7 @@
 #include "store/engine_scan.h"
 
 #define CHUNK_ROWS_MAX   256u
-#define CHUNK_BYTES_MAX  (64u << 10) /* a chunk ends behind the row that reaches it */
+#define CHUNK_BYTES_MAX  (64u << 10) /* a chunk ends unless one more such row would fit */
 #define CANCEL_ROWS_MASK 1023u       /* how often a long run of dead rows looks for a cancel */
 #define TIDY_PAUSE_MS    500u        /* between two times that compaction is sent for, and ... */
 #define TIDY_BYTES_MS    10000u      /* ... more the more it may have to write: 10 MB a second */
@@ -29,14 +29,14 @@ struct cold_part {
     struct cold_row *rows; /* `want` of them */
     unsigned want;         /* rows of a chunk; twice as many each time, as more are needed */
     unsigned count, next;
-    bool ended;         /* nothing behind this chunk */
-    struct buffer from; /* where to read on: forward row >= from, reverse row < from */
+    bool ended; /* nothing behind this chunk */
 };
 
 struct cold {
     struct scan_impl *s;
     uint64_t dead; /* rows read that nobody can see, and that may go */
     struct tier_iter *it;
+    struct buffer from; /* of the latest seek: forward row >= from, reverse row < from */
     struct cold_part *parts;
     unsigned parts_count;
     struct merge merge;
@@ -77,25 +77,42 @@ static void chunk_push(struct cold *c, struct cold_part *p, struct slice key,
     buffer_append_slice(&p->bytes, value);
 }
 
-/* Where the next chunk begins: forward right behind this row (no row is between a key and the key
- * with a zero byte appended), reverse before it. */
-static void remember(struct cold *c, struct cold_part *p, struct slice row)
+/* Seeks to the range's beginning, or past the last row of the part's chunk. No row is between a key
+ * and that key with a zero byte appended. */
+static int chunk_seek(struct cold *c, const struct cold_part *p)
 {
-    buffer_clear(&p->from);
-    buffer_append_slice(&p->from, row);
-    if (!c->s->ask.reverse)
-        buffer_append_u8(&p->from, 0);
+    const struct engine_scan *ask = &c->s->ask;
+    uint32_t keyspace = ask->keyspace;
+    struct slice from = slice_make(NULL, 0);
+    bool exclusive = false;
+    if (p->count > 0) {
+        const struct cold_row *last = &p->rows[p->count - 1];
+        from = slice_make(p->bytes.data + last->key_at, last->key_len);
+        exclusive = !ask->reverse;
+    } else if (!ask->reverse && ask->has_start) {
+        from = ask->start;
+        exclusive = ask->start_exclusive;
+    } else if (ask->reverse && ask->has_end) {
+        from = ask->end;
+    } else if (ask->reverse) {
+        keyspace++; /* never the last: that one is reserved */
+    }
+    buffer_clear(&c->from);
+    row_key_encode(&c->from, p->where.partition, p->where.generation, keyspace, from);
+    if (exclusive)
+        buffer_append_u8(&c->from, 0);
+    return c->s->e->tier->ops->iter_seek(c->it, buffer_slice(&c->from));
 }
 
 /* Reads the part's next chunk of live rows. */
 static int chunk_read(struct cold *c, struct cold_part *p)
 {
     const struct tier_ops *ops = c->s->e->tier->ops;
+    int st = chunk_seek(c, p);
     buffer_clear(&p->bytes);
     p->count = p->next = 0;
     p->want = p->want * 2 < CHUNK_ROWS_MAX ? p->want * 2 : CHUNK_ROWS_MAX;
     p->rows = mem_realloc(p->rows, p->want * sizeof(*p->rows));
-    int st = ops->iter_seek(c->it, buffer_slice(&p->from));
     for (unsigned seen = 1; st == 0; seen++) {
         struct slice row, value, key;
         struct record record;
@@ -116,11 +133,10 @@ static int chunk_read(struct cold *c, struct cold_part *p)
         }
         if (c->s->ask.strings_only && record_typed(&record))
             continue;
+        size_t row_at = p->bytes.len;
         chunk_push(c, p, key, &record);
-        if (p->count < p->want && p->bytes.len < CHUNK_BYTES_MAX)
-            continue;
-        remember(c, p, row);
-        return 0;
+        if (p->count == p->want || p->bytes.len + (p->bytes.len - row_at) > CHUNK_BYTES_MAX)
+            return 0;
     }
     return st;
 }
@@ -190,25 +206,6 @@ static unsigned share_rows(const struct scan_impl *s)
     return rows < CHUNK_ROWS_MAX ? (unsigned)rows + 1 : CHUNK_ROWS_MAX;
 }
 
-static void part_open(struct cold *c, struct cold_part *p, struct scan_part where)
-{
-    const struct engine_scan *ask = &c->s->ask;
-    const struct slice none = slice_make(NULL, 0);
-    uint32_t keyspace = ask->keyspace;
-    struct slice from = none;
-    p->where = where;
-    p->want = share_rows(c->s);
-    if (!ask->reverse && ask->has_start)
-        from = ask->start;
-    else if (ask->reverse && ask->has_end)
-        from = ask->end;
-    else if (ask->reverse)
-        keyspace++; /* never the last: that one is reserved */
-    row_key_encode(&p->from, where.partition, where.generation, keyspace, from);
-    if (!ask->reverse && ask->has_start && ask->start_exclusive)
-        buffer_append_u8(&p->from, 0);
-}
-
 static int cold_open(struct cold *c)
 {
     struct scan_impl *s = c->s;
@@ -226,7 +223,8 @@ static int cold_open(struct cold *c)
     c->parts = mem_zalloc(s->parts_count * sizeof(*c->parts));
     for (size_t i = 0; st == 0 && i < s->parts_count; i++) {
         struct cold_part *part = &c->parts[c->parts_count++];
-        part_open(c, part, parts[i]);
+        part->where = parts[i];
+        part->want = share_rows(s);
         st = part_next(c, part);
         if (st == 0)
             merge_push(&c->merge, &part->source);
@@ -240,10 +238,10 @@ static void cold_close(struct cold *c)
 {
     for (unsigned i = 0; i < c->parts_count; i++) {
         buffer_free(&c->parts[i].bytes);
-        buffer_free(&c->parts[i].from);
         free(c->parts[i].rows);
     }
     free(c->parts);
+    buffer_free(&c->from);
     merge_done(&c->merge);
     c->s->e->tier->ops->iter_close(c->it);
 }
