@@ -36,7 +36,7 @@ int GETBIT $s $to | list BITFIELD_RO $s GET u8 $to | int BITCOUNT $s | int BITPO
 
 ! int {EXISTS,TOUCH} $keys | ok WATCH $keys ; UNWATCH
 
-int SETRANGE $s 0 x | int SETBIT $s 9 1 | list BITFIELD $s INCRBY u8 8 1 | int APPEND $s x
+int SETRANGE $s 0 x | int SETBIT $s $i 1 | list BITFIELD $s INCRBY u8 8 1 | int APPEND $s x
 
 int {EXPIRE,PEXPIRE} $s 900000000 | int EXPIREAT $s 4102444800 | int PEXPIREAT $s 4102444800000 | str GETEX $s EX 900000
 int PERSIST $s
@@ -151,7 +151,7 @@ int SADD $e $n
 int SREM $e $n | int SMOVE $e $t $n
 int DEL $t
 
-! int {SINTERSTORE,SUNIONSTORE} $t $e $e | int SDIFFSTORE $t $e $t2
+! int COPY $e $t | int {SINTERSTORE,SUNIONSTORE} $t $e $e | int SDIFFSTORE $t $e $t2
 ! list SPOP $t $count
 int DEL $t
 
@@ -165,7 +165,7 @@ int ZCARD $z | str ZSCORE $z $m | list ZMSCORE $z $m absent | int {ZRANK,ZREVRAN
 int ZADD $z $min $n | str ZINCRBY $z $min $n | int GEOADD $z 10 50 $n
 int ZREM $z $n
 
-! int {ZINTERSTORE,ZUNIONSTORE} $t 2 $z $z | int ZDIFFSTORE $t 2 $z $t2
+! int COPY $z $t | int {ZINTERSTORE,ZUNIONSTORE} $t 2 $z $z | int ZDIFFSTORE $t 2 $z $t2
 ! int ZREMRANGEBYRANK $t $first $last | int ZREMRANGEBYLEX $t $lexmin $lexmax | int ZREMRANGEBYSCORE $t 0 $span \
 | list {ZPOPMIN,ZPOPMAX} $t $count | list ZMPOP 1 $t MIN COUNT $count | list BZMPOP 1 1 $t MAX COUNT $count | list {BZPOPMIN,BZPOPMAX} $t 1
 int DEL $t
@@ -220,7 +220,7 @@ int DEL $t
 ! int UNLINK $keys $h $l $e $z $x
 
 @last
-! ok SWAPDB 0 2
+! ok/error SWAPDB 0 2
 ! ok {FLUSHDB,FLUSHALL}
 """
 
