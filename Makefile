@@ -151,6 +151,10 @@ bench: build ## measure beside Redis, Valkey, Kvrocks and etcd, and write docs/B
 	tools/deps bench
 	TORC_BUILD=$(BUILD) bench/run $(ARGS)
 
+.PHONY: bench-growth
+bench-growth: build ## list the commands whose CPU time grows faster than the catalog says (ARGS="lrem keys" picks some)
+	bench/growth.py $(BUILD)/torcd $(ARGS)
+
 .PHONY: install
 install: build ## PREFIX=/usr/local DESTDIR=
 	cmake --install $(BUILD)
