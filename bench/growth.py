@@ -2,8 +2,8 @@
 """Lists the data commands whose cost grows faster than the catalog says. Exits 1 if there is one.
 
 Each command's recipe (test/lib/recipes.py) runs on three nodes: a small one, one with ten times the keys, and one whose string and
-collections are ten times as long. Ranges have ten elements on all of them. The cost is the least CPU time of the whole process in several
-rounds, since background work and other programs can only add to it.
+collections are ten times as long. Ranges have ten elements on all of them. The cost is the CPU time of the threads that run
+commands and read the disk. It is the least of several rounds, since background work and other programs can only add to it.
 
 A cost that is constant or logarithmic grows about 1 to 1.25 times, a linear one 10 to 12.5 times, and a quadratic one 100 times.
 The limits lie halfway between these on a logarithmic scale: 3.2 and 32 times. The catalog leaves out copying the request and the reply,
@@ -14,6 +14,7 @@ First it judges three commands by a wrong complexity, and stops unless it lists 
 import argparse
 import contextlib
 import dataclasses
+import glob
 import itertools
 import math
 import os
@@ -22,7 +23,7 @@ import sys
 import time
 import typing
 
-from servers import Failed, Programs, Torc, ask, wait_until
+from servers import WAIT_S, Failed, Programs, Torc, ask, wait_until
 
 sys.path.append(os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "test", "lib"))
 
@@ -37,11 +38,17 @@ REACH = 10
 ROUNDS = 5
 REQUESTS_MAX = 100  # in a round: enough to hide the cost of waking the node, and too few to change the size of a key
 ROUND_S = 0.03  # of CPU time, at the slowest node
-IDLE_WINDOW_S, IDLE_WAIT_S = 0.002, 1.0
+THREADS = ("(torc-shard)", "(torc-read)")
+LOOK_S = 0.0005
 READ_BYTES = 1 << 20
 QUADRATIC = "local n = redis.call('LLEN', KEYS[1]) / 100 for i = 1, n * n * 10 do end return 1"
 # Formulas in which N counts something of the request or the reply, and not of the key.
 OTHER_N = re.compile(r"\bN (keys|values|conflicts|events|bytes in the reply)")
+
+
+def words_of(path: str) -> list[str]:
+    with open(path, encoding="utf-8") as file:
+        return file.read().split()
 
 
 class Node(Torc):
@@ -53,6 +60,7 @@ class Node(Torc):
             peer = self.commands[0][self.commands[0].index("--peer-port") + 1]
             self.commands[0] += ["--expect", "1", "--join", f"127.0.0.1:{peer}"]
         self.keys, self.is_cluster = keys, is_cluster
+        self.tasks: list[str] = []
         self.numbers = itertools.count()
         self.buffer = bytearray(READ_BYTES)
         self.data = recipes.Data("{one}", strings=REACH, string_bytes=scale * STRING_BYTES, value_bytes=scale * STRING_BYTES, keys=1,
@@ -66,6 +74,20 @@ class Node(Torc):
             self.data.fill_collections(conn)
             self.data.prepare(conn)
         wait_until("a flush", lambda: ask(self.ports[0], "SAVE"))
+        for task in glob.glob(f"/proc/{self.processes[0].pid}/task/*"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # another thread may exit
+                self.tasks += [task] * (words_of(f"{task}/stat")[1] in THREADS)
+        if not self.tasks:
+            raise Failed(f"the node has no thread named {' or '.join(THREADS)}")
+
+    def command_cpu_s(self) -> float:
+        """Waits until the threads sleep: the kernel's figure for a running thread can be a tick behind."""
+        deadline = time.monotonic() + WAIT_S
+        while any(words_of(f"{task}/stat")[2] == "R" for task in self.tasks):
+            if time.monotonic() > deadline:
+                raise Failed(f"the node is still busy after {WAIT_S} s")
+            time.sleep(LOOK_S)
+        return sum(int(words_of(f"{task}/schedstat")[0]) for task in self.tasks) / 1e9
 
     def exchange(self, conn: typing.Any, commands: list[bytes]) -> tuple[int, list[typing.Any]]:
         """Returns the bytes that went either way, and the replies."""
@@ -81,21 +103,19 @@ class Node(Torc):
 
     def run(self, recipe: typing.Any, measured: typing.Any, requests: int) -> "Sample":
         """Runs the recipe with the form `measured` in its step, and the first form in the others."""
-        numbers, sample, begin_s = list(itertools.islice(self.numbers, requests)), Sample(), self.cpu_s()
+        numbers, sample, begin_s = list(itertools.islice(self.numbers, requests)), Sample(), self.command_cpu_s()
         with Conn(self.ports[0]) as conn:
             self.exchange(conn, [encode(*command) for command in [*recipe.on_connect, ["PING"]]])
             for step in recipe.steps:
                 form = measured if measured in step.forms else step.forms[0]
                 commands = [command for i in numbers for command in self.data.request(form, i)]
-                if form is measured:
-                    self.settle(IDLE_WAIT_S, IDLE_WINDOW_S)
-                before_s = self.cpu_s()
+                before_s = self.command_cpu_s()
                 moved, replies = self.exchange(conn, commands)
                 if form is measured:
-                    sample.cpu_s, sample.bytes = (self.cpu_s() - before_s) / requests, moved / requests
+                    sample.cpu_s, sample.bytes = (self.command_cpu_s() - before_s) / requests, moved / requests
                 if replies[-1].kind not in form.kinds or ("error" not in form.kinds and any(reply.error for reply in replies)):
                     raise Failed(f"{form.text}: {set(replies)}")
-        sample.recipe_s = (self.cpu_s() - begin_s) / requests
+        sample.recipe_s = (self.command_cpu_s() - begin_s) / requests
         return sample
 
 
