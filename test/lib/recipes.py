@@ -274,7 +274,7 @@ def data_commands(conn):
     """The names of the server's commands that have keys, or read or write data."""
     rows = conn.must("COMMAND")
     rows = [sub for row in rows for sub in row[9] or [row]]
-    return {row[0].decode() for row in rows if row[3] or row[8] or {b"write", b"readonly"} & set(row[2])} - NO_DATA | {"exec"}
+    return {row[0].decode() for row in rows if row[3] or row[8] or {b"write", b"readonly"} & set(row[2])} - NO_DATA | {"exec", "conflicts"}
 
 
 def varint(number):
