@@ -119,9 +119,9 @@ class Node(Torc):
         return sample
 
 
-@dataclasses.dataclass
+@dataclasses.dataclass(order=True)
 class Sample:
-    """For one request."""
+    """For one request. Samples are ordered by their CPU time."""
     cpu_s: float = 0
     bytes: float = 0
     recipe_s: float = 0  # of all steps
@@ -142,7 +142,7 @@ def judge(nodes: list[Node], recipe: typing.Any, form: typing.Any, complexity: s
         slowest_s = max(node.run(recipe, form, 1).recipe_s for node in nodes)
     requests = max(1, min(REQUESTS_MAX, int(ROUND_S / slowest_s)))
     rounds = [[node.run(recipe, form, requests) for node in nodes] for _ in range(ROUNDS)]
-    small, *large = (min(samples, key=lambda sample: sample.cpu_s) for samples in zip(*rounds))
+    small, *large = [min(samples[n] for samples in rounds) for n in range(len(nodes))]
     line, too_fast = f"{form.text[:44]:44} {small.cpu_s * 1e6:9.1f} us", []
     for dimension, sample, exponent in zip(("keys", "size"), large, exponents(complexity, recipe.on_collections)):
         copies = sample.bytes > math.sqrt(FACTOR) * small.bytes
