@@ -59,6 +59,11 @@ static struct node_load *place_of(const struct cluster *c, uint64_t node)
     return free;
 }
 
+static uint64_t lower(uint64_t least, int64_t reported)
+{
+    return reported > 0 && (uint64_t)reported < least ? (uint64_t)reported : least;
+}
+
 /* A member that is down counts with its last report. One that has not reported since this node
  * started does not count. */
 void cluster_loads_limit(struct cluster *c, const struct cluster_state *state)
@@ -67,16 +72,17 @@ void cluster_loads_limit(struct cluster *c, const struct cluster_state *state)
     unsigned count;
     const struct cluster_member *members = cluster_state_members(state, &count);
     uint64_t least = count > 0 ? metrics_read(&large->memory_bytes) : 0;
+    uint64_t smallest = metrics_read(&large->machine_bytes);
     for (unsigned i = 0; i < count; i++) {
         const struct node_load *load = place_of(c, members[i].id);
         if (!(members[i].features >> WIRE_FEATURE_BUSY & 1))
             least = 0;
         if (load == NULL || load->node != members[i].id)
             continue;
-        int64_t bytes = load->values[NODE_LOAD_memory_bytes];
-        if (bytes > 0 && (uint64_t)bytes < least)
-            least = (uint64_t)bytes;
+        least = lower(least, load->values[NODE_LOAD_memory_bytes]);
+        smallest = lower(smallest, load->values[NODE_LOAD_machine_bytes]);
     }
+    set(&large->smallest_bytes, count > 0 ? smallest : 0);
     set(&large->default_bytes, large_default_bytes(least));
 }
 

@@ -23,6 +23,7 @@ struct large {
     uint64_t memory_bytes;     /* this node's, within maxmemory; 0: unknown. Relaxed atomic */
     uint64_t default_bytes;    /* large_default_bytes() of the smallest member. Relaxed atomic */
     uint64_t machine_bytes;    /* the same whatever maxmemory is; 0: unknown. Relaxed atomic */
+    uint64_t smallest_bytes;   /* machine_bytes of the smallest member. Relaxed atomic */
     struct large_slot request; /* command/large_request.h */
     struct large_slot entry;   /* group/group_large.h */
     struct large_slot answer;  /* route/rpc_serve.c */

@@ -1,6 +1,6 @@
 /* Load metrics that each node sends to the other members, so that any node can show them all. Only
- * memory_bytes decides anything (node/large.h). Shards and the main thread access them as relaxed
- * atomics. */
+ * memory_bytes and machine_bytes decide anything (node/large.h). Shards and the main thread access
+ * them as relaxed atomics. */
 #pragma once
 
 #include <stdint.h>
@@ -24,7 +24,8 @@
     X(busy_home)             /* id of a keyspace whose home keeps a shard busy */            \
     X(reshard_incarnation)   /* these two: node/reshard_status.h */                          \
     X(reshard_scanned_bytes)                                                                 \
-    X(disk_was_short) /* 1: disk_free_bytes was measured while the disk was full */
+    X(disk_was_short) /* 1: disk_free_bytes was measured while the disk was full */          \
+    X(machine_bytes)  /* the machine's memory, or the control group's limit */
 
 enum node_load_field {
 #define X(name) NODE_LOAD_##name,

@@ -210,6 +210,7 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
         [NODE_LOAD_reshard_incarnation] = (int64_t)metrics_read(&node->reshard.incarnation),
         [NODE_LOAD_reshard_scanned_bytes] = (int64_t)metrics_read(&node->reshard.scanned_bytes),
         [NODE_LOAD_disk_was_short] = node_disk_short(node),
+        [NODE_LOAD_machine_bytes] = (int64_t)metrics_read(&node->large.machine_bytes),
     };
     for (unsigned i = 0; i < NODE_LOAD_COUNT; i++)
         __atomic_store_n(&own->values[i], values[i], __ATOMIC_RELAXED);
