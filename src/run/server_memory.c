@@ -9,6 +9,7 @@
 #include "rocks/tier_rocks.h"
 #include "run/server_private.h"
 
+#define LOAD_PART        16 /* of the machine: what a turn of all shards may load beyond the cache */
 #define UNUSED_HEAP_PART 32 /* trim the heap once this part of the memory is unused */
 /* config_sizes() reserves this much for peer links and replication, which a standalone node lacks.
  * If the node joins a cluster, shard_memory_lend() takes it back. */
@@ -47,12 +48,14 @@ static void apply(struct server *server, const struct settings *s)
     server->maxmemory = s->maxmemory;
     server->maxmemory_policy = s->maxmemory_policy;
     uint64_t memory_bytes = machine_probe().memory_bytes;
+    uint64_t load_bytes = memory_bytes / LOAD_PART;
     __atomic_store_n(&server->shared.node->large.machine_bytes, memory_bytes, __ATOMIC_RELAXED);
     if (s->maxmemory != 0 && (uint64_t)s->maxmemory < memory_bytes)
         memory_bytes = (uint64_t)s->maxmemory;
     __atomic_store_n(&server->shared.node->large.memory_bytes, memory_bytes, __ATOMIC_RELAXED);
     for (unsigned i = 0; i < sizes.shards; i++) {
         struct shard_thread *t = server->shared.threads[i];
+        engine_limit_loads(t->shard->engine, server->shared.threads[0]->shard->engine, load_bytes);
         if (server->durable)
             resize(server, s, &sizes, t->shard->engine);
         else

@@ -104,7 +104,8 @@ static int get_cold(struct engine *e, const struct key *key)
 {
     bool again = e->cold_hash == key->hash;
     e->cold_hash = 0;
-    if (again)
+    if (again || (e->all_loaded != NULL &&
+                  __atomic_load_n(e->all_loaded, __ATOMIC_RELAXED) > e->load_bytes_max))
         return ST_COLD;
     int st = tier_get(e, key, true);
     if (st == ST_NOTFOUND) {
@@ -120,6 +121,10 @@ static int get_cold(struct engine *e, const struct key *key)
     e->counted.tier_reads_inline++;
     if (key->header_only)
         engine_cut_to_header(&record);
+    if (e->all_loaded != NULL && !record_is_header(&record)) {
+        e->loaded_bytes += record.value.len;
+        __atomic_add_fetch(e->all_loaded, record.value.len, __ATOMIC_RELAXED);
+    }
     engine_fill(e, key, &record);
     return 0;
 }
@@ -259,6 +264,8 @@ bool engine_turn(struct engine *e, uint64_t lsn, uint64_t now_ms)
         e->now_ms = now_ms;
     engine_memory_turn(e);
     bool more = table_step(e->table, ENGINE_STEP_ROWS);
+    if (unlikely((e->loaded_bytes | e->taken_bytes) != 0))
+        engine_loads_turn(e);
     engine_memory_ahead(e);
     engine_expire_turn(e);
     engine_drops_turn(e);

@@ -15,6 +15,7 @@
 
 #define LONG_ROW_BYTES (64u << 10)
 #define AHEAD_PAUSE_MS 1000
+#define FETCHED_PART   4 /* of load_bytes_max */
 
 struct fetch {
     struct work work;
@@ -29,6 +30,7 @@ struct fetch {
     bool cancelled;       /* not in e->fetches any more: must not fill */
     bool ahead;           /* begun by engine_fetch_ahead() */
     bool is_long;
+    bool put_off; /* it has not been read: holds_too_much() */
     int st;
 };
 
@@ -49,6 +51,7 @@ void engine_fetches_init(struct engine *e)
 {
     e->fetches = map_create(e->options.hash_seed);
     list_init(&e->fetches_waiting);
+    list_init(&e->fetches_put_off);
 }
 
 static void fetch_free(struct fetch *f)
@@ -63,15 +66,27 @@ static void fetch_free(struct fetch *f)
 
 void engine_fetches_done(struct engine *e)
 {
+    list_splice_back(&e->fetches_waiting, &e->fetches_put_off);
     for (struct list_node *node; (node = list_pop_front(&e->fetches_waiting)) != NULL;)
         fetch_free(list_entry(node, struct fetch, link));
     map_free(e->fetches);
+}
+
+/* A value that was read can't be evicted before the end of the turn that takes it. Any thread. */
+static bool holds_too_much(const struct engine *e)
+{
+    uint64_t most =
+        __atomic_load_n(&e->load_bytes_max, __ATOMIC_RELAXED) / FETCHED_PART / e->options.shards;
+    return most != 0 && __atomic_load_n(&e->fetched_bytes, __ATOMIC_RELAXED) > most;
 }
 
 static void fetch_run(struct work *work)
 {
     struct fetch *f = container_of(work, struct fetch, work);
     struct tier *tier = f->engine->tier;
+    f->put_off = holds_too_much(f->engine);
+    if (f->put_off)
+        return;
     f->is_long = f->ahead && __atomic_load_n(&f->engine->met_long_row, __ATOMIC_RELAXED);
     if (f->is_long) /* presumably; reading it would only delay the pipeline */
         return;
@@ -85,6 +100,7 @@ static void fetch_run(struct work *work)
         __atomic_store_n(&f->engine->met_long_row, true, __ATOMIC_RELAXED);
     if (f->is_long && f->ahead)
         buffer_free(&f->value);
+    __atomic_add_fetch(&f->engine->fetched_bytes, f->value.len, __ATOMIC_RELAXED);
 }
 
 static void fetch_fill(struct fetch *f)
@@ -122,11 +138,27 @@ static bool fetch_again(struct fetch *f)
 
 static void hand_over(struct engine *e)
 {
-    while (e->fetches_running < ENGINE_FETCHES_MAX && !list_empty(&e->fetches_waiting)) {
-        struct list_node *node = list_pop_front(&e->fetches_waiting);
+    while (e->fetches_running < ENGINE_FETCHES_MAX && !holds_too_much(e)) {
+        struct list_node *node = list_pop_front(&e->fetches_put_off);
+        if (node == NULL && (node = list_pop_front(&e->fetches_waiting)) == NULL)
+            return;
         e->fetches_running++;
         engine_submit(e, &list_entry(node, struct fetch, link)->work);
     }
+}
+
+/* A turn may load more than one step evicts. What is left still counts. */
+void engine_loads_turn(struct engine *e)
+{
+    uint64_t excess = table_cache_excess(e->table);
+    uint64_t taken = e->taken_bytes < excess ? e->taken_bytes : excess;
+    __atomic_sub_fetch(&e->fetched_bytes, e->taken_bytes - taken, __ATOMIC_RELAXED);
+    e->taken_bytes = taken;
+    if (e->loaded_bytes > excess) {
+        __atomic_sub_fetch(e->all_loaded, e->loaded_bytes - excess, __ATOMIC_RELAXED);
+        e->loaded_bytes = excess;
+    }
+    hand_over(e);
 }
 
 static void fetch_finished(struct work *work)
@@ -136,7 +168,13 @@ static void fetch_finished(struct work *work)
     struct list_head waits;
     e->works--;
     e->fetches_running--;
+    if (f->put_off) {
+        list_push_back(&e->fetches_put_off, &f->link);
+        hand_over(e);
+        return;
+    }
     e->counted.tier_reads_background++;
+    e->taken_bytes += f->value.len;
     if (f->is_long)
         e->ahead_from_ms = e->now_ms + AHEAD_PAUSE_MS;
     if (!f->is_long || !f->ahead)

@@ -80,6 +80,13 @@ void engine_cache_lend(struct engine *e, uint64_t bytes)
     e->limit.lent_bytes = bytes;
 }
 
+void engine_limit_loads(struct engine *e, struct engine *first, uint64_t bytes)
+{
+    CHECK(e->all_loaded == NULL || e->all_loaded == &first->all_loaded_bytes);
+    e->all_loaded = &first->all_loaded_bytes;
+    __atomic_store_n(&e->load_bytes_max, bytes, __ATOMIC_RELAXED);
+}
+
 uint64_t engine_take_longest(struct engine *e)
 {
     uint64_t bytes = e->limit.longest_bytes;

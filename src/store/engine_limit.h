@@ -24,6 +24,10 @@ void engine_cache_keep(struct engine *e, bool keep);
 /* If its size is strict, the cache leaves this much of it unused, but at most seven eighths.
  * A loan of more than half of the cache suspends the pool. */
 void engine_cache_lend(struct engine *e, uint64_t bytes);
+/* Nothing is evicted within a turn. So once the inline reads of all shards have loaded this much,
+ * further rows are ST_COLD until the caches have made room. Fetches wait likewise at a quarter of
+ * it. The engine of the first shard keeps the count. Without this call there is no limit. */
+void engine_limit_loads(struct engine *e, struct engine *first, uint64_t bytes);
 /* The length of the longest value that was put since the last call. */
 uint64_t engine_take_longest(struct engine *e);
 

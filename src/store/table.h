@@ -106,6 +106,7 @@ bool table_fill_read(struct table *t, const struct key *key, const struct record
 
 /* Whether records of so many bytes can be filled without that others have to leave. */
 bool table_cache_room(const struct table *t, uint64_t bytes);
+uint64_t table_cache_excess(const struct table *t); /* what the next steps have yet to evict */
 
 /* Forgets the key whatever it is; a frozen record is still flushed. */
 void table_remove(struct table *t, const struct key *key, struct table_before *ret_before);

@@ -109,6 +109,11 @@ static bool cache_over(const struct table *t)
     return t->small.bytes + t->main.bytes > t->cache_bytes && t->cache_keepers == 0;
 }
 
+uint64_t table_cache_excess(const struct table *t)
+{
+    return cache_over(t) ? t->small.bytes + t->main.bytes - t->cache_bytes : 0;
+}
+
 bool table_cache_room(const struct table *t, uint64_t bytes)
 {
     return t->small.bytes + t->main.bytes + CHUNK_BYTES + bytes <= t->cache_bytes;

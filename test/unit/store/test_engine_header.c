@@ -2,6 +2,7 @@
 #include "store/cold_keys.h"
 #include "store/engine_ahead.h"
 #include "store/engine_fixture.h"
+#include "store/engine_limit.h"
 
 #define LONG_BYTES 100000
 #define EXPIRE_MS  50000
@@ -100,6 +101,37 @@ static void test_inline_reads(void **state)
     tier_model_cached(f.model, 100);
     expect_header(&f, 0);
     expect_whole(&f);
+    finish(&f);
+}
+
+/* Headers do not count. The second fetch waits until the first one's value can be evicted. */
+static void test_loads_of_a_turn_are_limited(void **state)
+{
+    static const char *const names[] = {"a", "b", "c", "d"};
+    struct waiter waiters[2] = {{.wait.done = woken}, {.wait.done = woken}};
+    struct fixture f;
+    struct record r;
+    start(&f, false);
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+        put_value(&f, names[i], long_value(), 0);
+    chill(&f);
+    tier_model_cached(f.model, 100);
+    engine_limit_loads(f.e, f.e, LONG_BYTES * 3 / 2);
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        const struct key header = header_of(names[i]);
+        assert_int_equal(engine_look(f.e, &header, &r), 0);
+    }
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        const struct key key = key_in(SPACE, names[i]);
+        assert_int_equal(engine_look(f.e, &key, &r), i < 2 ? 0 : ST_COLD);
+        if (i >= 2)
+            engine_fetch(f.e, &key, &waiters[i - 2].wait);
+    }
+    work_later_all(&f.later);
+    assert_int_equal(waiters[0].calls + waiters[1].calls, 1);
+    engine_turn(f.e, f.e->lsn, f.e->now_ms);
+    work_later_all(&f.later);
+    assert_int_equal(waiters[0].calls + waiters[1].calls, 2);
     finish(&f);
 }
 
@@ -257,6 +289,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_header_is_cold_to_other_reads),
         cmocka_unit_test(test_inline_reads),
+        cmocka_unit_test(test_loads_of_a_turn_are_limited),
         cmocka_unit_test(test_only_long_strings_are_cut),
         cmocka_unit_test(test_reader_joins_a_header_fetch),
         cmocka_unit_test(test_read_ahead_joins_a_header_fetch),
