@@ -188,7 +188,7 @@ static uint64_t time_ns_max(const struct call *c)
 
 static uint64_t write_bytes_max(const struct call *c)
 {
-    return in_cluster(c) ? large_command_bytes_max(c->node) : ATOMIC_BYTES_MAX;
+    return in_cluster(c) ? large_command_bytes_max(c->node) : call_bulk_write_bytes_max(c->node);
 }
 
 static uint64_t unsaved_bytes(const struct run *run)
@@ -647,7 +647,9 @@ static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_
         call_refuse(c, limit,
                     "ERR The command would write more than %" PRIu64
                     " MiB%s, and has changed nothing. %s",
-                    write_bytes_max(c) >> 20, in_cluster(c) ? " (cluster-command-bytes-max)" : "",
+                    write_bytes_max(c) >> 20,
+                    in_cluster(c) ? " (cluster-command-bytes-max)"
+                                  : call_write_limit_note(write_bytes_max(c)),
                     way_out(c));
         break;
     case REFUSAL_KEYSPACE_IDS:

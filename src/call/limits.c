@@ -1,11 +1,30 @@
 #include "call/limits.h"
 
+#include "call/weight.h"
 #include "node/busy.h"
 #include "node/config.h"
 #include "node/timing.h"
 
 #define REHEARSED_EXTRA_NS UINT64_C(10000000000) /* well within what /livez allows */
 #define CLUSTER_TIME_NS    100000000 /* a script's time limit at the default election timeout */
+
+uint64_t call_write_bytes_max(const struct node *node)
+{
+    uint64_t bytes = weight_bytes_max(node);
+    return bytes < ATOMIC_BYTES_MAX ? bytes : ATOMIC_BYTES_MAX;
+}
+
+uint64_t call_bulk_write_bytes_max(const struct node *node)
+{
+    uint64_t bytes = weight_bytes_max(node) / 2;
+    return bytes < ATOMIC_BYTES_MAX ? bytes : ATOMIC_BYTES_MAX;
+}
+
+const char *call_write_limit_note(uint64_t bytes_max)
+{
+    return bytes_max < ATOMIC_BYTES_MAX ? " (more memory for the machine or container raises that)"
+                                        : "";
+}
 
 /* The limit while a member does not know busy signals, and so misses the heartbeats. */
 static uint64_t cluster_time_ns(const struct call *c)

@@ -5,6 +5,7 @@
 #include "call/call.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
+#include "call/weight.h"
 #include "handlers/bits.h"
 #include "node/config.h"
 
@@ -237,6 +238,8 @@ void cmd_bitop(struct call *c)
         reply_error(c, "ERR BITOP NOT must be called with a single source key.");
         return;
     }
+    if (c->argc > 4 && !weight_admits(c))
+        return;
     size_t len = 0;
     for (int i = 3; i < c->argc; i++) {
         struct record r;

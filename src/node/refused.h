@@ -32,7 +32,9 @@
     X(ARGUMENTS, "argument-size", "no setting raises this limit: use fewer or shorter arguments") \
     X(READS, "read-size", "no setting raises this limit: read less in one request")               \
     X(WRITES, "write-size", "no setting raises this limit: write less in one request")            \
-    X(RATE, "upload-speed", "no setting lowers this limit: send large requests at 1 MiB/s or more")
+    X(RATE, "upload-speed",                                                                       \
+      "no setting lowers this limit: send large requests at 1 MiB/s or more")                     \
+    X(MEMORY, "node-memory", "give each node more memory, or do less in one request")
 
 enum refused_limit {
 #define X(NAME, name, remedy) REFUSED_##NAME,

@@ -15,7 +15,10 @@
  * runs and as 0 in others, since either guess ends some scripts early. This limits the 0s per
  * run. */
 #define GUESSES_MAX 4096
-#define WRITES_TEXT "ERR the script writes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB at once"
+#define WRITES_TEXT "ERR the script writes more than %u MiB at once%s"
+#define WRITES_ARGS(c)                                 \
+    (unsigned)(call_write_bytes_max((c)->node) >> 20), \
+        call_write_limit_note(call_write_bytes_max((c)->node))
 
 /* --- creation and freeing --- */
 
@@ -148,7 +151,9 @@ static int judge_end(const struct call *c, struct eval *e, struct overlay_rows *
     case ST_LIMIT:
         return refused(e, rows, REFUSAL_SCRIPT_REPLY_BYTES);
     case ST_NOSPACE:
-        return refuse(e, rows, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT);
+        buffer_clear(&e->reply);
+        buffer_printf(&e->reply, "-" WRITES_TEXT "\r\n", WRITES_ARGS(c));
+        return refused(e, rows, REFUSAL_SCRIPT_WRITE_BYTES);
     default:
         return st;
     }
@@ -254,8 +259,8 @@ static bool has_room(struct call *c, const struct overlay_rows *rows)
     uint64_t bytes = overlay_rows_bytes(rows->overlay);
     if (bytes == 0 || c->in_exec) /* EXEC has checked for all its commands */
         return true;
-    if (bytes > ATOMIC_BYTES_MAX) {
-        call_refuse(c, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT);
+    if (bytes > call_write_bytes_max(c->node)) {
+        call_refuse(c, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT, WRITES_ARGS(c));
         return false;
     }
     const char *why = reserve_refusal(c, &rows->weight, bytes, rows->needs_memory);

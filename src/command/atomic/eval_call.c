@@ -322,7 +322,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     if (why == NULL)
         why = permit_called(outer, &e->audited, cmd, call->argv, call->argc, denial);
     eval_called_clear(e);
-    if (overlay_bytes(run->rows->overlay) > ATOMIC_BYTES_MAX)
+    if (overlay_bytes(run->rows->overlay) > call_write_bytes_max(outer->node))
         return ST_NOSPACE;
     struct call sub = {
         .command = cmd,

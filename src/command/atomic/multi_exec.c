@@ -20,6 +20,7 @@
 #include "base/number.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "call/weight.h"
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/multi.h"
@@ -32,6 +33,7 @@
 #include "store/engine.h"
 
 #define COUNT_ROUNDS_MAX     16 /* attempts to count keys for DBSIZE in one EXEC */
+#define KEY_WEIGHT_MAX       4 /* in lengths of its value: loaded, written, and twice in the reply */
 #define ESTIMATE_SLACK_BYTES (UINT64_C(4) << 20)
 
 static void multi_key_add(struct multi *m, const struct call *c, const struct spaces *at,
@@ -189,6 +191,45 @@ static void abort_with(struct call *c, const char *error)
     reply_error(c, "%s", error);
 }
 
+/* Whether the queue is light enough to run (call/weight.h). If not, EXEC was aborted, or must run
+ * again once the headers are loaded. */
+static bool is_light(struct call *c, struct multi *m)
+{
+    BUFFER_AUTO struct buffer keys = {0};
+    struct weight_alone a = weight_alone_begin(c);
+    struct spaces at = {.db = c->session->db, .shard = c->shard};
+    int status = c->status;
+    c->status = 0;
+    spaces_begin(&at, c->node);
+    for (int i = 0; i < m->count && !weight_alone_exceeds(&a); i++) {
+        const struct queued *q = &m->queue[i];
+        buffer_clear(&keys);
+        command_foreach_key (each, q->command, q->argv, q->argc) {
+            const struct call_key k = {.key = key_make_in(q->argv[each.at], at.id[at.db],
+                                                          at.home[at.db], c->node->partitions,
+                                                          c->node->hash_seed),
+                                       .arg = each.at};
+            buffer_append(&keys, &k, sizeof(k));
+        }
+        if (!at.fresh[at.db])
+            weight_add(&a.weight, q->command, q->argv, q->argc, (void *)keys.data,
+                       keys.len / sizeof(struct call_key));
+        multi_spaces_follow(&at, q);
+    }
+    weight_free(&a.weight);
+    if (weight_alone_exceeds(&a)) {
+        char text[REFUSAL_EXEC_BYTES];
+        weight_refusal(c->node, true, text);
+        c->status = 0;
+        abort_with(c, text);
+        return false;
+    }
+    for (int i = 0; c->status == ST_COLD && i < c->key_count; i++)
+        c->keys[i].key.header_only = true;
+    c->status = c->status != 0 ? c->status : status;
+    return c->status == 0;
+}
+
 static void abort_refused(struct call *c, const struct refusal *refusal)
 {
     char text[REFUSAL_EXEC_BYTES] = REFUSAL_EXEC_TEXT "it ran for longer than script-time-max";
@@ -265,9 +306,9 @@ static uint64_t written_bytes_bound(const struct call *c, const struct multi *m,
 }
 
 /* Whether a bound may be too high to refuse a transaction by it, or to reserve log space. */
-static bool is_loose(const struct multi *m, uint64_t bound)
+static bool is_loose(const struct call *c, const struct multi *m, uint64_t bound)
 {
-    return bound > ATOMIC_BYTES_MAX || bound > 2 * m->bytes + ESTIMATE_SLACK_BYTES;
+    return bound > call_write_bytes_max(c->node) || bound > 2 * m->bytes + ESTIMATE_SLACK_BYTES;
 }
 
 /* The call of a queued command. It is valid until the next one is made. */
@@ -373,9 +414,10 @@ static bool has_room(struct call *c, uint64_t bytes, const struct reserve_weight
                      char error[REFUSAL_EXEC_BYTES])
 {
     const struct multi *m = c->session->multi;
-    if (bytes > ATOMIC_BYTES_MAX) {
-        snprintf(error, REFUSAL_EXEC_BYTES, REFUSAL_EXEC_TEXT "it may write more than %d MiB",
-                 ATOMIC_MEBIBYTES_MAX);
+    uint64_t bytes_max = call_write_bytes_max(c->node);
+    if (bytes > bytes_max) {
+        snprintf(error, REFUSAL_EXEC_BYTES, REFUSAL_EXEC_TEXT "it may write more than %u MiB%s",
+                 (unsigned)(bytes_max >> 20), call_write_limit_note(bytes_max));
         return false;
     }
     const char *why = m->writes ? reserve_refusal(c, weight, bytes, m->grows) : NULL;
@@ -390,9 +432,10 @@ static void run_buffered(struct call *c, struct multi *m, struct overlay_rows *r
                          struct notices *said)
 {
     struct front *f = c->front;
+    uint64_t bytes_max = call_write_bytes_max(c->node);
     reply_array(c, (uint64_t)m->count);
     for (int i = 0; i < m->count; i++) {
-        if (overlay_rows_refused(rows) || overlay_bytes(rows->overlay) > ATOMIC_BYTES_MAX)
+        if (overlay_rows_refused(rows) || overlay_bytes(rows->overlay) > bytes_max)
             break;
         struct call sub = call_of(c, &m->queue[i]);
         sub.place = &rows->place;
@@ -459,8 +502,10 @@ void cmd_exec(struct call *c)
         reply_error(c, "EXECABORT Transaction discarded because of previous errors.");
         return;
     }
-    uint64_t longest;
-    if (!all_resident(c, &longest) || !all_counted(c, m))
+    uint64_t longest = 0;
+    bool light = all_resident(c, &longest) &&
+                 KEY_WEIGHT_MAX * longest * (uint64_t)c->key_count <= weight_bytes_max(c->node);
+    if ((!light && !is_light(c, m)) || !all_counted(c, m))
         return;
     if (watch_broken(s, c->now_ms)) {
         multi_discard(s);
@@ -469,13 +514,13 @@ void cmd_exec(struct call *c)
     }
     bool refusable = multi_refusable(s, call_value_bytes_max(c));
     uint64_t written_max = refusable ? 0 : written_bytes_bound(c, m, longest);
-    bool buffers = refusable || is_loose(m, written_max);
+    bool buffers = refusable || is_loose(c, m, written_max);
     if (buffers && !m->unkeyed && !m->all) {
         exec_buffered(c, m);
         return;
     }
     struct reserve_weight weight = {.most = m->grows ? RESERVE_ADDS : RESERVE_DELETES};
-    if (buffers && !rehearse(c, m, &written_max, &weight))
+    if (buffers && (!is_light(c, m) || !rehearse(c, m, &written_max, &weight)))
         return;
     char error[REFUSAL_EXEC_BYTES];
     if (!has_room(c, written_max, &weight, error)) {
