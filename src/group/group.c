@@ -70,6 +70,7 @@ static void work_free(struct group *g)
     if (g->work == &group_resting)
         return;
     list_remove(&g->work->sync_link);
+    group_growth_end(g);
     buffer_free(&g->work->entry);
     free(g->work);
     g->work = (struct group_work *)&group_resting;
@@ -83,7 +84,8 @@ static bool work_done(const struct group *g)
     return w->marks_count == 0 && w->unwritten_seq == 0 && w->entry_count == 0 &&
            list_empty(&w->queued) && list_empty(&w->waiting) && w->rows.left == 0 && w->half == 0 &&
            w->rewrite_lsn == 0 && w->reads_count == 0 && list_empty(&w->barriers) &&
-           !group_large_busy(g) && w->sync_first_lsn <= env->ops->synced_lsn(env) &&
+           !group_large_busy(g) && !group_grows(g) &&
+           w->sync_first_lsn <= env->ops->synced_lsn(env) &&
            (w->clock_refused_us == 0 ||
             g->shard->now_us - w->clock_refused_us >= GROUP_CLOCK_REFUSED_US);
 }
@@ -190,6 +192,8 @@ void group_pass(struct group *g)
     }
     if (group_large_busy(g))
         group_large_pass(g);
+    if (group_grows(g))
+        group_growth_pass(g);
     if (g->work->rewrite_lsn != 0 && !g->doomed && !g->resting)
         rewrite(g);
     if (!g->resting)

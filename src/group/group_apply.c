@@ -40,6 +40,7 @@
 static void entry_begin(struct group *g)
 {
     struct buffer *entry = &group_awake(g)->entry;
+    g->work->entry_weight = 0;
     buffer_clear(entry);
     buffer_append_u8(entry, ENTRY_FORMAT);
     buffer_append_u64(entry, 0); /* the stamp */
@@ -198,6 +199,7 @@ static void barrier_pass(struct group *g)
         list_entry(list_pop_front(&w->barriers), struct group_proposal, link);
     const struct buffer entry = w->entry;
     const unsigned count = w->entry_count;
+    const uint64_t weight = w->entry_weight;
     struct list_head queued;
     list_init(&queued);
     list_splice_back(&queued, &w->queued);
@@ -209,6 +211,7 @@ static void barrier_pass(struct group *g)
     buffer_free(&w->entry);
     w->entry = entry;
     w->entry_count = count;
+    w->entry_weight = weight;
     list_splice_back(&w->queued, &queued);
 }
 
@@ -264,6 +267,11 @@ void group_need(struct group_apply *apply, const struct key *key)
     struct group *g = apply->group;
     struct cold_rows *rows = &group_awake(g)->rows;
     CHECK(key->partition == g->partition);
+    if (unlikely(g->of->keeper != NULL) && g->of->keeper != g) {
+        struct record record;
+        apply->missing += engine_peek(g->shard->engine, key, &record) == ST_COLD;
+        return;
+    }
     rows->done = on_rows;
     apply->missing += cold_rows_ask(rows, g->shard->engine, key);
 }

@@ -43,20 +43,29 @@ static void rows_release(struct group *g)
         return;
     if (l->keeps_rows)
         engine_cache_keep(g->shard->engine, false);
+    if (g->of->keeper == g)
+        g->of->keeper = NULL;
     l->keeps_rows = false;
     l->rows_index = 0;
 }
 
-/* An entry that begins to wait while nothing is evicted never keeps rows. So the entries of several
- * groups can't take turns at keeping the cache from evicting. */
+/* An entry that meets evictions first becomes the keeper, and stops them only if it meets more. By
+ * then the rows that other groups had asked for have come, since fetches run in order. */
 void group_rows_awaited(struct group *g)
 {
     struct group_large *l = &g->work->large;
     struct engine_stats stats;
+    if (g->of->keeper != NULL && g->of->keeper != g) {
+        g->of->pressed = g->pressed = true; /* it has asked for nothing, and looks again soon */
+        return;
+    }
     engine_stats(g->shard->engine, &stats);
     if (l->rows_index != g->applied + 1) {
         rows_release(g);
         l->rows_index = g->applied + 1;
+        l->evictions = stats.evictions;
+    } else if (g->of->keeper == NULL && stats.evictions != l->evictions) {
+        g->of->keeper = g;
         l->evictions = stats.evictions;
     } else if (!l->keeps_rows && stats.evictions != l->evictions) {
         l->keeps_rows = true;

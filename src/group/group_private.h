@@ -7,6 +7,7 @@
  *   group_compact.c   log compaction
  *   group_apply.c     entries: made of commands, applied
  *   group_large.c     large entries and messages
+ *   group_weight.c    entries closed by the memory that applying them takes
  *   group_prefetch.c  memory of several groups, asked for ahead
  *   group_hold.c      leaders that stand still for a moment
  *   group_read.c      linearizable reads
@@ -68,6 +69,11 @@ struct group_large {
     bool keeps_rows;
 };
 
+struct group_growth {
+    struct map64 *young, *old; /* NULL: no notes */
+    uint64_t old_index;        /* the entries that `old` is about end here */
+};
+
 struct group_export;
 struct group_install;
 
@@ -87,6 +93,7 @@ struct group_work {
     /* entries */
     struct buffer entry; /* in the making */
     unsigned entry_count;
+    uint64_t entry_weight;
     uint64_t stamp_min;        /* of entries: group_reach_time() */
     struct list_head queued;   /* struct group_proposal, of the entry in the making */
     struct list_head waiting;  /* ... with index and term; ascending, of each term */
@@ -98,6 +105,7 @@ struct group_work {
     uint64_t rewrite_lsn;      /* the log is being written forward up to there; 0: it is not */
     uint64_t rewrite_index;    /* entries below it are done */
     struct group_large large;
+    struct group_growth growth;
 
     /* reads */
     struct list_head reads;       /* struct group_read, asked */
@@ -212,6 +220,7 @@ struct groups {
     struct list_head peers_full;
     struct raft_actions actions;
     const struct group_apply *applying; /* NULL: no command is being applied */
+    const struct group *keeper;         /* only its entry may fetch rows (group_large.h); or NULL */
     struct buffer result;
     struct wire_refusals refusals;
     struct groups_counters counters;
@@ -458,6 +467,16 @@ static inline size_t groups_payload_bytes(const struct raft_message *m)
     default:
         return 0;
     }
+}
+
+/* --- group_weight.c --- */
+
+void group_growth_pass(struct group *g);
+void group_growth_end(struct group *g);
+
+static inline bool group_grows(const struct group *g)
+{
+    return unlikely(g->work->growth.young != NULL || g->work->growth.old != NULL);
 }
 
 /* --- group_hold.c --- */

@@ -309,6 +309,7 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
         uint8_t bytes[MACHINE_LOCK_NAME_BYTES];
         CHECK(step_next_key(&r, o, &k));
         struct key key = step_data_key(m, apply->group, k.incarnation, k.key);
+        key.header_only = (k.flags & MACHINE_KEY_BARE) != 0;
         if (k.flags & MACHINE_KEY_WANTED)
             group_need(apply, &key);
         if (locks && !step_is_node(&k)) {
@@ -386,6 +387,7 @@ static void lock_result(struct machine *m, struct group_apply *apply,
         if (!(k.flags & MACHINE_KEY_WANTED))
             continue;
         struct key key = step_row_key(m, apply->group, &k);
+        key.header_only = (k.flags & MACHINE_KEY_BARE) != 0;
         int st = group_get_read(apply, &key, &record);
         step_write_record(out, &k, st == 0 ? &record : NULL);
         buffer_append_u64(&stamps, machine_version_of(st, &record));

@@ -6,6 +6,7 @@
  *   machine_item.c   one command: decoded, and run by its handler
  *   machine_rows.c   how a handler reads and writes a group's rows
  *   machine_writes.c the rows that a lane has written, applied
+ *   machine_weight.c how much memory a command will take, judged at the leader
  *   machine_bytes.c  machine.h's bytes, written and opened
  *   machine_gate.c   a partition's gate: what is closed, and whether anything is locked
  *   machine_history.c   the histories that it names, and their `expired` events

@@ -8,6 +8,7 @@
 #include "command/atomic/eval.h"
 #include "command/atomic/functions.h"
 #include "group/group_large.h"
+#include "group/group_weight.h"
 #include "node/timing.h"
 #include "route/lane_batch.h"
 #include "route/lane_keys.h"
@@ -15,7 +16,9 @@
 #include "route/script_nodes.h"
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
+#include "route/serve_weight.h"
 #include "route/types_switch.h"
+#include "store/overlay.h"
 
 enum lane_state {
     LANE_RUNS,     /* in go() */
@@ -401,10 +404,25 @@ static bool is_only_writer(struct lane *l, uint64_t writer)
     return true;
 }
 
-static void batch_propose(struct lane *l, struct group *g, struct slice command)
+static int rows_propose(struct lane *l, struct group *g, struct slice command)
+{
+    struct record record;
+    struct key key;
+    int st = group_propose(g, &l->proposal, command);
+    for (size_t at = 0; st == 0 && overlay_next(l->batch.writes, &at, &key, &record);)
+        if (record.value.len >= MACHINE_WEIGHED_FROM_BYTES && key.keyspace == l->batch.incarnation)
+            group_note_growth(g, key.hash, record.value.len, 0);
+    return st;
+}
+
+/* `weight` is NULL if the command has the batch's rows. */
+static void batch_propose(struct lane *l, struct group *g, struct slice command,
+                          const struct machine_weight *weight)
 {
     struct serve_item *last = item_of(list_last(&l->running)); /* a large item closes its batch */
-    if (command.len > l->front->node->large.above_bytes && !claim_slot(l, last, g)) {
+    bool large = command.len > l->front->node->large.above_bytes ||
+                 (weight != NULL && serve_is_heavy(last, weight));
+    if (large && !claim_slot(l, last, g)) {
         last->lane.needs_slot = true;
         batch_requeue(l, 0);
         lane_batch_free(&l->batch); /* many lanes may have such a batch */
@@ -419,7 +437,8 @@ static void batch_propose(struct lane *l, struct group *g, struct slice command)
     l->proposal.done = on_applied;
     l->proposal.writer = is_only_writer(l, last->batch->writer) ? last->batch->writer : 0;
     if (st == 0)
-        st = group_propose(g, &l->proposal, command);
+        st = weight != NULL ? machine_propose(weight, &l->proposal, command)
+                            : rows_propose(l, g, command);
     if (st == 0) {
         sm_move(&l->sm, LANE_COMMITS);
         part_of(l)->lane_moved_us = front_now_us(l->front);
@@ -451,10 +470,15 @@ static void batch_as_entry(struct lane *l, struct serve_item *i, struct group *g
     i->state = ITEM_RUNS;
     list_push_back(&l->running, &i->lane.link);
     l->as_entry = true;
-    if (lane_batch_entry(&l->batch, &q, &entry) || drained)
-        batch_propose(l, g, buffer_slice(&entry));
+    bool safe = lane_batch_entry(&l->batch, &q, &entry) || drained;
+    uint64_t most = weight_bytes_max(l->front->node);
+    struct machine_weight weight;
+    machine_weigh(l->front->reach->machine, g, buffer_slice(&entry), most, true, &weight);
+    if (safe && weight_bytes(&weight.weight) <= most)
+        batch_propose(l, g, buffer_slice(&entry), &weight);
     else
         batch_broken(l); /* it runs again when the lane is drained */
+    weight_free(&weight.weight);
 }
 
 static bool lacks_room(const struct serve_item *i, const struct group *g)
@@ -501,7 +525,7 @@ static void batch_run(struct lane *l, struct group *g, bool drained)
         return;
     }
     lane_batch_command(&l->batch, &command);
-    batch_propose(l, g, buffer_slice(&command));
+    batch_propose(l, g, buffer_slice(&command), NULL);
 }
 
 /* --- the lane --- */

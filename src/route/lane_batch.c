@@ -5,6 +5,7 @@
 
 #include "base/planted.h"
 #include "call/call_collection.h"
+#include "call/weight.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
 #include "machine/machine_history.h"
@@ -27,9 +28,10 @@ struct run { /* one run of one request */
     const struct lane_request *request;
     struct reruns *reruns;
     enum lane_outcome outcome;
-    bool locks;     /* some keys of the partition are locked */
-    bool remembers; /* the request is numbered, and its reply is to be kept */
-    unsigned added; /* rows added to batch->stamps */
+    bool locks;            /* some keys of the partition are locked */
+    bool remembers;        /* the request is numbered, and its reply is to be kept */
+    unsigned added;        /* rows added to batch->stamps */
+    uint64_t loaded_bytes; /* of their values */
 };
 
 /* --- the group's rows --- */
@@ -101,6 +103,7 @@ static void below_reach(struct overlay_rows *rows, unsigned db, const struct key
         return;
     overlay_put(b->stamps, key, &stamp);
     run->added++;
+    run->loaded_bytes += st == 0 && !key->header_only ? record.value.len : 0;
 }
 
 static int below_read(struct overlay_rows *rows, const struct key *key, struct record *ret_record)
@@ -327,6 +330,22 @@ static bool watches_hold(struct run *run)
     return hold;
 }
 
+/* Whether an EXEC stops for its weight so far (call/weight.h). Cold rows can only add to that,
+ * unless a script has gone another way for lack of them. */
+static bool stops_heavy(struct run *run, uint64_t written_before, size_t reply_bytes)
+{
+    struct lane_batch *b = run->batch;
+    uint64_t bytes = run->loaded_bytes + overlay_bytes(b->writes) + 2 * reply_bytes;
+    if (likely(bytes <= written_before) ||
+        bytes - written_before <= weight_bytes_max(b->front->node))
+        return false;
+    if (goes_on(run) && !run->request->scripts)
+        run->rows.missed = false;
+    weight_refusal(b->front->node, true, b->refusal);
+    stop(run, LANE_REFUSED);
+    return true;
+}
+
 /* Each command has its own limits. They also apply to the whole EXEC, except where older builds
  * would run it without them. */
 static void run_exec(struct run *run, struct buffer *result)
@@ -336,6 +355,7 @@ static void run_exec(struct run *run, struct buffer *result)
     struct run_clock clock = run_clock_make(f, false);
     struct reader r = lane_request_commands(q);
     struct machine_item item;
+    uint64_t written = overlay_bytes(run->batch->writes);
     for (size_t begin = result->len; goes_on(run) && lane_request_next(f, q, &r, &item);) {
         size_t at = result->len;
         buffer_append_u32(result, 0);
@@ -349,6 +369,8 @@ static void run_exec(struct run *run, struct buffer *result)
             stop(run, LANE_REFUSED);
             return;
         }
+        if (stops_heavy(run, written, result->len - begin))
+            return;
     }
 }
 

@@ -23,6 +23,7 @@
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
 #include "route/serve_wait.h"
+#include "route/serve_weight.h"
 #include "route/txn.h"
 #include "route/wait_bytes.h"
 
@@ -295,12 +296,16 @@ static void on_applied(struct group_proposal *p, int st, struct slice result)
         serve_unblock(f, partition);
 }
 
+/* `weight` is NULL if the command has none. */
 static void item_propose(struct serve_item *i, struct group *g, struct slice command,
-                         enum item_state state)
+                         const struct machine_weight *weight, enum item_state state)
 {
     i->proposal.done = on_applied;
     i->proposal.writer = i->batch->writer;
-    int st = group_propose(g, &i->proposal, command);
+    int st = weight == NULL ? group_propose(g, &i->proposal, command)
+                            : machine_propose(weight, &i->proposal, command);
+    if (st == 0 && weight != NULL)
+        i->batch->promised_bytes += weight->weight.reply_bytes;
     if (st == 0)
         i->state = (uint8_t)state;
     else if (st == ST_LIMIT)
@@ -376,6 +381,38 @@ static bool fill_waits(struct serve_item *i, struct group *g)
     return waits;
 }
 
+/* Proposes a write that waits for nobody else. op: 0 unless it is a step of a transaction. */
+static inline void item_submit(struct serve_item *i, struct group *g,
+                               const struct machine_weight *weight, enum machine_op op,
+                               uint8_t flags, uint64_t time)
+{
+    bool large = unlikely(i->request.command.len > i->batch->front->node->large.above_bytes) ||
+                 (weight != NULL && serve_is_heavy(i, weight));
+    int st =
+        large && !group_claim_large(g, i->batch->due_us) ? ST_AGAIN : item_room(i, g, op, flags);
+    if (large && st == ST_AGAIN) {
+        serve_block(i, &nobody); /* it waits here, or its sender would resend all of it */
+        return;
+    }
+    if (st != 0) {
+        serve_failed(i, st);
+        return;
+    }
+    if (op != 0) {
+        group_reach_time(g, time);
+        serve_part(i)->steps++;
+        serve_part(i)->clean = false;
+    }
+    item_propose(i, g, i->request.command, weight, ITEM_PROPOSED);
+    if (i->state == ITEM_PROPOSED) {
+        i->locks = machine_op_locks(op);
+        i->tells = i->locks && !(flags & MACHINE_TXN_LONG);
+        i->frees = op != 0 && !i->locks;
+        serve_part(i)->unlocking += i->frees;
+        serve_part(i)->locking += i->locks;
+    }
+}
+
 static void item_write(struct serve_item *i, struct group *g)
 {
     if (unlikely(is_leaders_own(i->request.command))) {
@@ -390,14 +427,14 @@ static void item_write(struct serve_item *i, struct group *g)
             serve_end(i, SERVE_BUSY);
         return;
     }
-    if (unlikely(i->blocked_us != 0) && meets_seal(i, g)) {
+    if (unlikely((i->blocked_us | i->rounds) != 0) && meets_seal(i, g)) {
         serve_answer(i, MACHINE_STALE, slice_make(NULL, 0));
         return;
     }
     enum machine_op op = 0;
     struct machine_txn txn;
     uint8_t flags = 0;
-    uint64_t time;
+    uint64_t time = 0;
     bool step = machine_txn_open(i->request.command, &op, &txn, &flags, &time);
     i->tries_locks = step && !(flags & MACHINE_TXN_WAITS);
     if (op == MACHINE_LOCK && lock_stands_back(i, !i->tries_locks))
@@ -412,29 +449,13 @@ static void item_write(struct serve_item *i, struct group *g)
     if (unlikely(i->request.command.len > 1 && i->request.command.data[1] == MACHINE_FILL) &&
         fill_waits(i, g))
         return;
-    bool large = unlikely(i->request.command.len > i->batch->front->node->large.above_bytes);
-    int st =
-        large && !group_claim_large(g, i->batch->due_us) ? ST_AGAIN : item_room(i, g, op, flags);
-    if (large && st == ST_AGAIN) {
-        serve_block(i, &nobody); /* it waits here, or its sender would resend all of it */
-        return;
+    struct machine_weight weight;
+    if (machine_is_short_set(i->request.command) || (step && !machine_op_locks(op))) {
+        item_submit(i, g, NULL, op, flags, time);
+    } else if (serve_weigh(i, g, &weight)) {
+        item_submit(i, g, &weight, op, flags, time);
+        weight_free(&weight.weight);
     }
-    if (step && st == 0) {
-        group_reach_time(g, time);
-        serve_part(i)->steps++;
-        serve_part(i)->clean = false;
-    }
-    if (st == 0)
-        item_propose(i, g, i->request.command, ITEM_PROPOSED);
-    if (st == 0 && i->state == ITEM_PROPOSED) {
-        i->locks = machine_op_locks(op);
-        i->tells = i->locks && !(flags & MACHINE_TXN_LONG);
-        i->frees = step && !i->locks;
-        serve_part(i)->unlocking += i->frees;
-        serve_part(i)->locking += i->locks;
-    }
-    if (st != 0)
-        serve_failed(i, st);
 }
 
 /* --- reads --- */
@@ -471,14 +492,14 @@ struct slice serve_tick_command(void)
 
 void serve_move_time(struct serve_item *i, struct group *g)
 {
-    item_propose(i, g, serve_tick_command(), ITEM_TICKS);
+    item_propose(i, g, serve_tick_command(), NULL, ITEM_TICKS);
 }
 
 void serve_close_older(struct serve_item *i, struct group *g)
 {
     BUFFER_AUTO struct buffer close = {0};
     machine_write_close(&close, i->request.command);
-    item_propose(i, g, buffer_slice(&close), ITEM_TICKS);
+    item_propose(i, g, buffer_slice(&close), NULL, ITEM_TICKS);
 }
 
 /* The batch's later requests for the same partition wait for this one. The others have begun. */
@@ -753,6 +774,8 @@ void serve_stop(struct serve_item *i)
     serve_changes_free(i);
     serve_wait_stop(i);
     bool waits = i->state == ITEM_BLOCKED;
+    bool weighs = i->request.write && (i->state == ITEM_FETCHES || i->state == ITEM_TICKS) &&
+                  !serve_is_quorum(i);
     if (serve_in_lane(i)) {
         waits = i->state != ITEM_RUNS && i->state != ITEM_SHARES;
         list_remove(&i->lane.link);
@@ -761,5 +784,5 @@ void serve_stop(struct serve_item *i)
     if (waits)
         serve_busy(i);
     else
-        serve_end(i, i->state == ITEM_WAITS ? SERVE_BUSY : SERVE_UNCERTAIN);
+        serve_end(i, i->state == ITEM_WAITS || weighs ? SERVE_BUSY : SERVE_UNCERTAIN);
 }

@@ -64,6 +64,7 @@ struct serve_item {
     bool locks;                     /* it is counted in reach_part.locking */
     bool frees, tells, tries_locks; /* of a transaction's step: it unlocks, answers records ... */
     bool scans;                     /* it is counted in reach_part.scans */
+    bool drained; /* it seemed too heavy, and has waited for the entries before it */
     struct group_proposal proposal;
     struct group_read read;
 };
@@ -84,7 +85,8 @@ struct serve_batch {
     struct list_node link; /* reach.batches of where it runs */
     struct front_group *group;
     unsigned home;
-    struct front *front; /* of where it runs */
+    struct front *front;     /* of where it runs */
+    uint64_t promised_bytes; /* of the values that its proposed writes answer with */
     unsigned left;
     bool running;
     bool lanes; /* some items need one */

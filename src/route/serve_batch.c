@@ -93,6 +93,7 @@ static bool begin(struct serve_batch *b, struct front *f)
     b->front = f;
     b->left = b->count;
     b->lanes = false;
+    b->promised_bytes = 0;
     for (unsigned n = 0; n < b->count; n++) {
         struct serve_item *i = &b->items[n];
         i->batch = b;
@@ -107,7 +108,7 @@ static bool begin(struct serve_batch *b, struct front *f)
         i->request.leader = 0;
         i->rows = (struct cold_rows){0};
         i->blocked_us = 0;
-        i->locks = i->frees = i->tells = i->tries_locks = i->scans = false;
+        i->locks = i->frees = i->tells = i->tries_locks = i->scans = i->drained = false;
         list_node_init(&i->blocked);
         list_node_init(&i->proposal.link);
         list_node_init(&i->read.link);

@@ -2,6 +2,7 @@
  *
  *   serve_batch.c  batches: there and back, their items in order
  *   serve.c        an item: writes, reads of keys, locks in the way
+ *   serve_weight.c writes that take more memory than their bytes
  *   serve_local.c  reads of a replica that need not lead
  *   serve_scan.c   reads of many rows
  *   serve_changes.c   reads of a history

@@ -8,6 +8,7 @@
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "base/planted.h"
+#include "call/weight.h"
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/front_state.h"
@@ -32,6 +33,7 @@
 #define SHARED_CONFLICTS_MAX 3       /* tries that meet locks; then it locks in order, too */
 #define TRACKED_MISSES_MAX   32      /* runs that miss rows; then a tracked script yields */
 #define LATE_SPREAD_MASK     0xfffff /* 16 ms */
+#define VALUE_COPIES         3 /* of a value that is read: in the answer, the route and the overlay */
 #define NO_STAMPS_TEXT       "TRYAGAIN the node's clock reservation is not renewed yet"
 #define LATE_TEXT                                                                            \
     "TRYAGAIN the transaction, or long commands before it, ran for all of cluster-timeout: " \
@@ -607,6 +609,12 @@ static void read_nodes(struct txn *t)
 static void gather(struct txn *t)
 {
     bool nodes = false;
+    if (VALUE_COPIES * t->overlay.key_bytes > weight_bytes_max(t->front->node)) {
+        char text[REFUSAL_EXEC_BYTES];
+        weight_refusal(t->front->node, false, text);
+        refuse_limit(t, text);
+        return;
+    }
     for (unsigned i = 0; i < txn_part_count(t); i++) {
         const struct txn_part *part = txn_part_of(t, i);
         if (part_lacks_locks(t, part)) {

@@ -8,6 +8,7 @@
 #include "base/planted.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "call/weight.h"
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
@@ -107,7 +108,7 @@ void txn_overlay_know(struct txn_overlay *o, struct txn_row *row, const struct r
     row->record = *record;
     row->record.value.data =
         record->value.len > 0 ? mem_dup(record->value.data, record->value.len) : NULL;
-    o->node_bytes += row->node ? record->value.len : 0;
+    *(row->node ? &o->node_bytes : &o->key_bytes) += record->value.len;
     if (row->node && nodes_children(record->value).len > 0)
         buffer_append(&o->arrived, &row, sizeof(row));
 }
@@ -131,7 +132,7 @@ void txn_overlay_forget(struct txn_overlay *o)
     }
     o->rows.len = kept * sizeof(*rows);
     buffer_clear(&o->arrived);
-    o->node_bytes = o->reruns.ahead_bytes = 0;
+    o->node_bytes = o->key_bytes = o->reruns.ahead_bytes = 0;
     o->typed = false;
     o->features = 0;
     overlay_clear(o->writes);
@@ -487,6 +488,12 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
         run->stopped |=
             run_exec_aborts(&run->rows.refusal, o->limited && n + 1 < q->commands ? &clock : NULL,
                             o->limited ? result->len - first : 0, o->refusal);
+        /* The writes are copied once more, into the steps. */
+        if (!run->stopped &&
+            2 * overlay_bytes(o->writes) + result->len > weight_bytes_max(o->front->node)) {
+            weight_refusal(o->front->node, true, o->refusal);
+            run->stopped = true;
+        }
     }
     if (o->moves_only && !run->missed && !run->stopped &&
         reserve_need(&run->rows.weight) == RESERVE_ADDS) {

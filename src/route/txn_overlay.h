@@ -51,6 +51,7 @@ struct txn_overlay {
     struct map *by_name;
     struct buffer name;
     uint64_t node_bytes; /* of the nodes that are known */
+    uint64_t key_bytes;  /* of the values of the keys that are known */
     bool asks;           /* a command may ask for more rows, and may run for long */
     bool limited;        /* an EXEC is: it has a command that older builds lack */
     bool frees;          /* see machine_frees() */
