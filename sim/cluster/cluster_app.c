@@ -322,6 +322,8 @@ static int host_start(struct process *p)
     if (h->sim->heals)
         tier_model_heals(process_tier_model(p), h->sim->cluster[process_id(p)] != 0);
     h->node->damage = process_tier(p)->damage;
+    h->node->large.machine_bytes = UINT64_C(1)
+                                   << 30; /* writes are weighed, and none is too heavy */
     if (h->sim->limits.command_bytes != 0) {
         h->node->large.above_bytes = h->sim->limits.command_bytes / 8;
         h->tapped.backlog = tapped_backlog;
