@@ -11,6 +11,7 @@
 enum work_class {
     WORK_READ,  /* short: a client waits for it */
     WORK_FLUSH, /* long: flushes, checkpoints, counting */
+    WORK_SCAN,  /* a client waits, but it may be long: half of the read threads at most */
 };
 
 struct work {

@@ -10,13 +10,15 @@
 #include "base/status.h"
 #include "net/thread.h"
 
-#define CLASSES 2
+#define CLASSES 2 /* with threads of their own */
 
 struct queue {
     pthread_mutex_t lock;
     pthread_cond_t some;
     struct work *first, *last;
-    unsigned waiting; /* threads that sleep */
+    struct work *first_held, *last_held; /* scans that wait for another one to end */
+    unsigned scans, scans_max;           /* that run */
+    unsigned waiting;                    /* threads that sleep */
     bool stopping;
     enum work_class klass;
 };
@@ -27,17 +29,45 @@ struct executor {
     unsigned thread_count;
 };
 
-static struct work *queue_take(struct queue *q)
+static void append(struct work **first, struct work **last, struct work *work)
 {
+    work->next = NULL;
+    if (*first == NULL)
+        *first = work;
+    else
+        (*last)->next = work;
+    *last = work;
+}
+
+/* Returns NULL if nothing may run now. */
+static struct work *queue_next(struct queue *q)
+{
+    struct work *work = q->first_held;
+    if (work != NULL && q->scans < q->scans_max) {
+        q->first_held = work->next;
+        return work;
+    }
+    while ((work = q->first) != NULL) {
+        q->first = work->next;
+        if (work->klass != WORK_SCAN || q->scans < q->scans_max)
+            break;
+        append(&q->first_held, &q->last_held, work);
+    }
+    return work;
+}
+
+/* A thread that has ended a scan takes the next held one itself, so no other has to be woken. */
+static struct work *queue_take(struct queue *q, bool scanned)
+{
+    struct work *work;
     pthread_mutex_lock(&q->lock);
-    while (q->first == NULL && !q->stopping) {
+    q->scans -= scanned;
+    while ((work = queue_next(q)) == NULL && !q->stopping) {
         q->waiting++;
         pthread_cond_wait(&q->some, &q->lock);
         q->waiting--;
     }
-    struct work *work = q->first;
-    if (work != NULL)
-        q->first = work->next;
+    q->scans += work != NULL && work->klass == WORK_SCAN;
     pthread_mutex_unlock(&q->lock);
     return work;
 }
@@ -49,8 +79,9 @@ static void *worker(void *argument)
     if (q->klass == WORK_FLUSH)
         thread_background();
     struct work *work;
-    while ((work = queue_take(q)) != NULL) {
+    for (bool scanned = false; (work = queue_take(q, scanned)) != NULL;) {
         struct executor_owner *owner = work->owner;
+        scanned = work->klass == WORK_SCAN;
         work->run(work);
         mailbox_put_always(&owner->finished, work);
         owner->wake(owner);
@@ -72,6 +103,7 @@ int executor_create(unsigned readers, unsigned flushers, struct executor **ret_e
     struct executor *e = mem_zalloc(sizeof(*e));
     queue_init(&e->queues[WORK_READ], WORK_READ);
     queue_init(&e->queues[WORK_FLUSH], WORK_FLUSH);
+    e->queues[WORK_READ].scans_max = readers > 1 ? readers / 2 : 1;
     e->threads = mem_zalloc((readers + flushers) * sizeof(*e->threads));
     for (unsigned i = 0; i < readers + flushers; i++) {
         struct queue *q = &e->queues[i < readers ? WORK_READ : WORK_FLUSH];
@@ -118,17 +150,12 @@ void executor_owner_init(struct executor_owner *owner, struct executor *executor
 
 void executor_submit(struct executor_owner *owner, struct work *work)
 {
-    struct queue *q = &owner->executor->queues[work->klass];
+    struct queue *q = &owner->executor->queues[work->klass == WORK_FLUSH ? WORK_FLUSH : WORK_READ];
     work->owner = owner;
-    work->next = NULL;
     atomic_fetch_add_explicit(&owner->under_way, 1, memory_order_relaxed);
     pthread_mutex_lock(&q->lock);
     CHECK(!q->stopping);
-    if (q->first == NULL)
-        q->first = work;
-    else
-        q->last->next = work;
-    q->last = work;
+    append(&q->first, &q->last, work);
     if (q->waiting > 0)
         pthread_cond_signal(&q->some);
     pthread_mutex_unlock(&q->lock);

@@ -1,6 +1,8 @@
 /* Background threads for struct work: readers for what clients wait for, and a few nicer threads
  * for long work (flushes, checkpoints, counting).
  *
+ * Scans get at most half of the readers, or the only one: applying entries needs reads too.
+ *
  * Work is run in the order it came, per class. When it ran, it is put into its owner's mailbox, and
  * the owner calls `done` on its own thread (executor_finish). An owner outlives its work. */
 #pragma once

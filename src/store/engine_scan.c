@@ -256,7 +256,7 @@ static void start(struct scan_impl *s)
     }
     if (!(e->flaws & ENGINE_FLAW_LATE_SNAPSHOT))
         s->snapshot = e->tier->ops->snapshot(e->tier);
-    s->work = (struct work){.run = scan_run, .done = scan_finished, .klass = WORK_READ};
+    s->work = (struct work){.run = scan_run, .done = scan_finished, .klass = WORK_SCAN};
     engine_submit(e, &s->work);
 }
 

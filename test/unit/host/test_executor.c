@@ -96,6 +96,43 @@ static void test_long_work_does_not_hold_up_reads(void **state)
     sem_destroy(&gate);
 }
 
+static void finish_some(struct executor_owner *owner, unsigned count)
+{
+    while ((count -= executor_finish(owner)) > 0)
+        sem_wait(&finished);
+}
+
+/* The reads come last, and need two threads at once. */
+static void test_scans_leave_half_of_the_readers(void **state)
+{
+    struct executor *e;
+    struct executor_owner owner;
+    struct job scans[6], slow = job_make(WORK_READ, 1), quick = job_make(WORK_READ, 2);
+    sem_t scan_gate, read_gate;
+    sem_init(&scan_gate, 0, 0);
+    sem_init(&read_gate, 0, 0);
+    assert_int_equal(executor_create(4, 1, &e), 0);
+    executor_owner_init(&owner, e, owner_wake);
+    for (unsigned i = 0; i < ARRAY_SIZE(scans); i++) {
+        scans[i] = job_make(WORK_SCAN, i);
+        scans[i].gate = i == 1 ? NULL : &scan_gate;
+        executor_submit(&owner, &scans[i].work);
+    }
+    slow.gate = &read_gate;
+    executor_submit(&owner, &slow.work);
+    executor_submit(&owner, &quick.work);
+    finish_some(&owner, 2);
+    assert_int_equal(scans[1].done, 1); /* beside the first one */
+    assert_int_equal(quick.done, 1);
+    sem_post(&read_gate);
+    for (unsigned i = 1; i < ARRAY_SIZE(scans); i++)
+        sem_post(&scan_gate);
+    executor_free(e); /* it runs the scans that are held, too */
+    assert_int_equal(executor_finish(&owner), ARRAY_SIZE(scans));
+    sem_destroy(&scan_gate);
+    sem_destroy(&read_gate);
+}
+
 static void test_stopping_finishes_what_was_submitted(void **state)
 {
     static struct job jobs[100];
@@ -116,6 +153,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_runs_once_and_is_done_on_its_thread),
         cmocka_unit_test(test_long_work_does_not_hold_up_reads),
+        cmocka_unit_test(test_scans_leave_half_of_the_readers),
         cmocka_unit_test(test_stopping_finishes_what_was_submitted),
     };
     owner_thread = pthread_self();
