@@ -16,6 +16,7 @@
 #include "node/config.h"
 #include "node/shares.h"
 #include "store/cold_keys.h"
+#include "store/engine_sieve.h"
 
 #define REPLY_MEBIBYTES_MAX 64
 #define COLD_NODES_MAX      8192  /* cold rows that a run requests, and one for each row it read */
@@ -24,6 +25,8 @@
 #define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* log overhead of a tree node */
 #define NODE_ENTRY_BYTES    (NODES_KEY_BYTES + 16)                /* the same within a Raft entry */
 #define KEY_SHOWN_BYTES     64
+#define SIFT_READS_MAX      64  /* inline, of leaves that a search may not need */
+#define TINY_LONG_BYTES     256 /* replaces half of the cache with debug-tiny-nodes */
 
 struct shown_key {
     char text[KEY_SHOWN_BYTES + 1];
@@ -42,6 +45,8 @@ struct run {
     bool timed, opened, wrote;
     bool copies;       /* it reads a whole collection, whose size is within the limit of writes */
     bool lacks_shards; /* the run needs the shards in call->shards_wanted */
+    bool awaits_sieve;
+    struct sieve_search search;
     struct shown_key failed_key; /* a copy: the key may be a variable of the handler */
 };
 
@@ -81,7 +86,7 @@ int call_node_look(struct engine *e, const struct key *key, unsigned *tier_reads
                    struct record *ret_record)
 {
     struct record record;
-    int st = engine_look_bounded(e, key, tier_reads, &record);
+    int st = sieve_is_ticket(key) ? ST_COLD : engine_look_bounded(e, key, tier_reads, &record);
     if (st != 0)
         return st;
     if (record.flags & RECORD_TOMBSTONE)
@@ -104,7 +109,8 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
      * each. */
     unsigned *tier_reads = c->place != NULL ? &c->place->tier_reads : &run->tier_reads;
     unsigned counted = *tier_reads;
-    if (unlikely(run->copies))
+    bool unbounded = run->copies || cold_keys_rereads(c->cold, &key);
+    if (unlikely(unbounded))
         *tier_reads = 0;
     if (c->place == NULL) {
         struct shard *shard = node_shard(c->node, node_shard_index(c->node, key.partition));
@@ -112,7 +118,7 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
     } else {
         st = c->place->ops->read_node(c, &key, &record);
     }
-    if (unlikely(run->copies))
+    if (unlikely(unbounded))
         *tier_reads = counted; /* the request's other commands share the count */
     if (st == 0) {
         run->read_nodes++;
@@ -122,6 +128,44 @@ static int rows_get(struct tree_rows *rows, const void *owner, struct slice byte
         c->found_more |= c->cold != NULL && cold_keys_add(c->cold, &key);
     }
     return st;
+}
+
+/* A place learns of the wait for a sieve as of any cold node, by reading its ticket. */
+static int rows_sift(struct tree_rows *rows, const struct nodes *list, struct slice bytes,
+                     struct slice value)
+{
+    struct run *run = run_of(rows);
+    struct call *c = run->call;
+    struct call_place *place = c->place;
+    struct key key = call_node_key(c->node, list->owner, bytes);
+    struct record record;
+    if (place != NULL && place->ops->buffers != NULL && place->ops->buffers(c, &key))
+        return 0;
+    struct shard *shard =
+        in_cluster(c) ? c->shard : node_shard(c->node, node_shard_index(c->node, key.partition));
+    unsigned *tier_reads = place != NULL ? &place->tier_reads : &run->tier_reads;
+    bool reads = *tier_reads < SIFT_READS_MAX && rows->long_bytes != TINY_LONG_BYTES;
+    run->search.sought = value;
+    run->search.has = tree_leaf_has;
+    run->search.rows = list->head.nodes;
+    int st = engine_sieve(shard->engine, &run->search, &key, reads ? tier_reads : NULL);
+    if (st != ST_COLD || run->awaits_sieve)
+        return st;
+    run->awaits_sieve = true;
+    const struct key ticket = sieve_ticket(&run->search, &key);
+    if (place != NULL)
+        place->ops->read_node(c, &ticket, &record);
+    c->found_more |= c->cold != NULL && cold_keys_add(c->cold, &ticket);
+    return ST_COLD;
+}
+
+/* The coordinator of a transaction has copies of the tree nodes, which no cache evicts. */
+static uint64_t long_bytes(const struct call *c)
+{
+    uint64_t cache_bytes = engine_sieve_cache_bytes(c->shard->engine);
+    if (cache_bytes == UINT64_MAX || (in_cluster(c) && c->place->group == NULL))
+        return UINT64_MAX;
+    return call_settings(c)->debug_tiny_nodes ? TINY_LONG_BYTES : cache_bytes / 2;
 }
 
 static void rows_put(struct tree_rows *rows, const void *owner, struct slice bytes,
@@ -319,6 +363,7 @@ static bool may_write(struct run *run, const struct open_key *k)
 
 static const struct tree_rows_ops rows_ops = {
     .get = rows_get,
+    .sift = rows_sift,
     .put = rows_put,
     .remove = rows_remove,
     .adopt = rows_adopt,
@@ -384,6 +429,7 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
         run->rows.pool = deferred_pool(c->shard);
         run->rows.sizes = call_settings(c)->debug_tiny_nodes ? TREE_SIZES_TINY : TREE_SIZES_DEFAULT;
         run->rows.sizes.large_bytes = engine_table_bytes(c->shard->engine);
+        run->rows.long_bytes = long_bytes(c);
     }
     run->opened = true;
     run->rows.now_ms = c->now_ms;

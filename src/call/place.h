@@ -22,6 +22,8 @@ struct call_place_ops {
      * that is not loaded must give ST_COLD; the caller adds it to c->cold. NULL if the place does
      * not support collections. */
     int (*read_node)(struct call *c, const struct key *key, struct record *ret_record);
+    /* Whether the place's write buffer has a version of this row. NULL if it has no such buffer. */
+    bool (*buffers)(struct call *c, const struct key *key);
     /* Stores a record from record_make(). put() and delete() also receive tree nodes, which may not
      * have been read. */
     void (*put)(struct call *c, const struct key *key, const struct record *record);

@@ -11,6 +11,11 @@
 #include "command/fetch.h"
 #include "store/cold_keys.h"
 #include "store/cold_rows.h"
+#include "store/engine_sieve.h"
+
+#define OVERFLOW_ROUNDS 8 /* what a round counts whose rows are beyond the cache */
+#define MANY_ROWS       32
+#define MEMORY_PART     2 /* of the machine's or control group's memory */
 
 struct fetch_key {
     struct fetch_part *part;
@@ -167,4 +172,71 @@ void fetch_cancel(struct fetch *f)
         return; /* part_back() frees it */
     cold_rows_cancel(own, f->home->engine);
     fetch_free(f);
+}
+
+/* --- giving up --- */
+
+struct listed { /* the rows that a command fetches, on one shard */
+    uint64_t resident, missing;
+    uint64_t bytes; /* an estimate for both */
+};
+
+static void measure_row(const struct call *c, unsigned shard, const struct key *key,
+                        struct listed *l)
+{
+    struct record record;
+    if (sieve_is_ticket(key) || key->header_only ||
+        node_shard_index(c->node, key->partition) != shard)
+        return;
+    int st = engine_peek(node_shard(c->node, shard)->engine, key, &record);
+    l->missing += st == ST_COLD;
+    l->resident += st != ST_COLD;
+    l->bytes += st == 0 ? record.value.len : 0;
+}
+
+/* The missing rows are taken to be of the others' size, but at most as much again. */
+static struct listed measure(const struct call *c, unsigned shard)
+{
+    struct listed l = {0};
+    struct key key;
+    for (int i = 0; i < c->key_count; i++) {
+        key = call_key_needed(c, &c->keys[i].key);
+        if (!cold_keys_has(c->cold, &key))
+            measure_row(c, shard, &key, &l);
+    }
+    for (size_t at = 0; cold_keys_next(c->cold, &at, &key);)
+        measure_row(c, shard, &key, &l);
+    l.bytes += l.missing < l.resident ? l.bytes / l.resident * l.missing : l.bytes;
+    return l;
+}
+
+/* A fetch reads inline what the system still has in its page cache, and the cache exceeds its size
+ * meanwhile. So rows beyond the cache can be at hand together, but not beyond the node's memory.
+ * Rows that have to come from the disk evict one another before the fetch ends. If other commands
+ * have evicted them, few of the command's own rows are resident, and it keeps trying. */
+bool fetch_gives_up(const struct call *c, unsigned *rounds)
+{
+    uint64_t memory_bytes = __atomic_load_n(&c->node->large.machine_bytes, __ATOMIC_RELAXED);
+    uint64_t bytes = 0;
+    bool beyond_cache = false, overflows = false;
+    bool many = *rounds > 0 && (size_t)c->key_count + c->cold->count > MANY_ROWS;
+    for (unsigned shard = 0; many && shard < c->node->shards; shard++) {
+        if (shard != c->shard->id && !call_holds(c, shard))
+            continue;
+        struct listed l = measure(c, shard);
+        uint64_t cache_bytes = engine_sieve_cache_bytes(node_shard(c->node, shard)->engine);
+        bool beyond = l.bytes - l.bytes / 5 > cache_bytes;
+        bytes += l.bytes;
+        beyond_cache |= beyond;
+        overflows |= beyond && l.missing > MANY_ROWS;
+    }
+    if (beyond_cache && memory_bytes != 0 && bytes > memory_bytes / MEMORY_PART)
+        return true;
+    if (c->found_more) {
+        *rounds = overflows ? *rounds : 1;
+        return false;
+    }
+    c->cold->evicted = c->cold->count > 0;
+    *rounds += overflows ? OVERFLOW_ROUNDS : 1;
+    return *rounds > FETCH_ROUNDS_MAX;
 }

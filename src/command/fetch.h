@@ -5,7 +5,8 @@
 
 struct fetch;
 
-/* A command whose keys are still cold after FETCH_ROUNDS_MAX fetches is refused with this error. */
+/* A command whose keys are still cold after FETCH_ROUNDS_MAX fetches is refused with this error.
+ * One whose rows clearly can't be in memory together is refused sooner. */
 #define FETCH_ROUNDS_TEXT                                                   \
     "ERR the keys of this command don't fit in memory together: name fewer" \
     " keys or elements at a time, or raise cache-memory"
@@ -18,3 +19,6 @@ void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *own
 /* The rows of the calling shard that the fetch waits for. More may be added while some are left. */
 struct cold_rows *fetch_rows(struct fetch *f);
 void fetch_cancel(struct fetch *f); /* NULL is allowed */
+/* Call after a run that ended with ST_COLD. Returns true if the command is to be refused with
+ * FETCH_ROUNDS_TEXT. *rounds is the command's own, and starts as 0. */
+bool fetch_gives_up(const struct call *c, unsigned *rounds);

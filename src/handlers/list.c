@@ -229,19 +229,6 @@ void cmd_ltrim(struct call *c)
 
 /* --- by value --- */
 
-/* Advances to the next element that equals `wanted`. *passed counts the visited elements, including
- * the match. */
-static bool find_next(struct collection_walk *walk, struct slice wanted, uint64_t *passed)
-{
-    struct element element;
-    while (collection_next(walk, &element)) {
-        ++*passed;
-        if (slice_equal(element.member, wanted))
-            return true;
-    }
-    return false;
-}
-
 void cmd_linsert(struct call *c)
 {
     OPEN_KEY_AUTO struct open_key list = {0};
@@ -251,7 +238,7 @@ void cmd_linsert(struct call *c)
     if (!call_arg_either(c, 2, "before", "after", &after) || !open_list(c, 1, &list))
         return;
     collection_search(&list.collection, 0, UINT64_MAX, false, &walk);
-    if (!find_next(&walk, call_arg(c, 3), &passed)) {
+    if (!type_list_find(&walk, call_arg(c, 3), &passed)) {
         reply_int(c, list.found ? -1 : 0);
         return;
     }
@@ -315,7 +302,7 @@ void cmd_lpos(struct call *c)
         rank_range_at_end(options.maxlen > 0 ? options.maxlen : UINT64_MAX, reverse, length(&list));
     collection_search(&list.collection, range.first, range.count, reverse, &walk);
     while ((options.count == 0 || found < options.count) &&
-           find_next(&walk, call_arg(c, 2), &passed)) {
+           type_list_find(&walk, call_arg(c, 2), &passed)) {
         if (++matches < magnitude(options.rank))
             continue;
         buffer_append_u64(positions, reverse ? length(&list) - passed : passed - 1);

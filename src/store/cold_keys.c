@@ -1,5 +1,6 @@
 #include "store/cold_keys.h"
 
+#include "store/engine_sieve.h"
 #include "store/overlay.h"
 
 /* A key's record is a tombstone if only its header is needed, else it is empty. */
@@ -15,6 +16,7 @@ bool cold_keys_add(struct cold_keys *list, const struct key *key)
         list->keys = overlay_create();
     if (!overlay_get(list->keys, key, &before)) {
         list->count++;
+        list->advanced |= sieve_is_ticket(key);
         list->bytes += key->bytes.len;
     } else if (covers(&before, key)) {
         return false;

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "store/engine_ahead.h"
+#include "store/engine_sieve.h"
 
 struct cold_row {
     struct engine_wait wait;
@@ -59,6 +60,12 @@ static struct engine_wait *wait_add(struct cold_rows *rows,
 bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *key)
 {
     struct record record;
+    if (sieve_is_ticket(key)) {
+        if (!engine_sieve_begin(e, key))
+            return false;
+        engine_sieve_wait(e, key, wait_add(rows, on_row));
+        return true;
+    }
     if (engine_look(e, key, &record) != ST_COLD)
         return false;
     engine_fetch(e, key, wait_add(rows, on_row));

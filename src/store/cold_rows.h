@@ -17,8 +17,8 @@ struct cold_rows {
     int st;
 };
 
-/* Starts reading the row. Returns false if no disk read is needed. Never calls done()
- * synchronously. */
+/* Starts reading the row, or a sieve's rows if `key` is its ticket (engine_sieve.h). Returns false
+ * if no disk read is needed. Never calls done() synchronously. */
 bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *key);
 /* Also waits for a cold row that may be needed later, if engine_reads_ahead(). A failure to read it
  * is not reported. */

@@ -218,8 +218,10 @@ void engine_put(struct engine *e, const struct key *key, const struct record *re
     if (unlikely(record->value.len > e->limit.longest_bytes))
         e->limit.longest_bytes = record->value.len;
     struct table_before before;
-    if (unlikely(e->fetches_open > 0))
+    if (unlikely((e->fetches_open | e->sieve_bytes) != 0)) {
         engine_fetches_cancel(e, key);
+        engine_sieves_put(e, key);
+    }
     if (e->tier == NULL && (record->flags & RECORD_TOMBSTONE))
         table_remove(e->table, key, &before);
     else
@@ -274,6 +276,8 @@ bool engine_turn(struct engine *e, uint64_t lsn, uint64_t now_ms)
     engine_reclaim_turn(e);
     engine_counts_turn(e);
     engine_scans_turn(e);
+    if (unlikely(e->sieve_bytes != 0))
+        engine_sieves_turn(e);
     engine_flushes_turn(e);
     more |= engine_installs_turn(e);
     more |= engine_warm_turn(e);

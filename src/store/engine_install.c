@@ -283,6 +283,7 @@ static void switch_partition(struct engine *e, const struct flush_watermark *w)
     part->tier_rows = true;
     part->unread = part->unread_events = false;
     engine_fetches_cancel_partition(e, w->partition);
+    engine_sieves_forget(e, w->partition);
 }
 
 static void switch_partitions(struct engine_install *x)

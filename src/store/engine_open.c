@@ -147,6 +147,7 @@ int engine_create(const struct engine_options *options, struct engine **ret_engi
     list_init(&e->changed);
     list_init(&e->filters);
     engine_fetches_init(e);
+    list_init(&e->sieves);
     if (e->tier != NULL && !e->tier->ops->empty(e->tier)) {
         int st = find_used(e);
         if (st == 0)
@@ -173,6 +174,7 @@ void engine_free(struct engine *e)
     CHECK(e->works == 0);
     engine_scans_done(e);
     engine_fetches_done(e);
+    engine_sieves_done(e);
     engine_flushes_done(e);
     engine_changed_done(e);
     engine_filters_done(e);

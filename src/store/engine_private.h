@@ -251,6 +251,11 @@ struct engine {
     struct list_head fetches_put_off; /* by a read thread, for fetched_bytes; they go first */
     uint64_t cold_hash; /* of the key whose read was answered by ST_COLD last; 0: none */
 
+    /* sieves */
+    struct list_head sieves;
+    uint64_t sieve_bytes; /* 0: there is none */
+    uint64_t sieve_tickets;
+
     /* keyspaces */
     struct engine_half halves[ENGINE_HALVES];
     int64_t
@@ -352,6 +357,12 @@ void engine_fetches_done(struct engine *e);
 void engine_fetches_cancel(struct engine *e, const struct key *key);
 void engine_fetches_cancel_keyspace(struct engine *e, uint32_t keyspace);
 void engine_fetches_cancel_partition(struct engine *e, uint16_t partition);
+
+/* Sieves. */
+void engine_sieves_turn(struct engine *e);
+void engine_sieves_done(struct engine *e);
+void engine_sieves_put(struct engine *e, const struct key *key);
+void engine_sieves_forget(struct engine *e, uint16_t partition); /* its rows were replaced */
 
 /* Flushes. */
 void engine_flushes_turn(struct engine *e);

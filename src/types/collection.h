@@ -71,6 +71,12 @@ void collection_walk(struct collection *c, uint64_t first, uint64_t count, bool 
  * instead of all at once. */
 void collection_search(struct collection *c, uint64_t first, uint64_t count, bool reverse,
                        struct collection_walk *walk);
+/* Makes the rest of a walk a search whose batches start small, however far the walk has come. */
+static inline void collection_search_anew(struct collection_walk *walk)
+{
+    walk->entries.search = true;
+    walk->entries.passed = 0;
+}
 /* One step of HSCAN, SSCAN or ZSCAN: about `count` elements, or all of an inline collection.
  * Returns the next cursor, which is below 2^32, and 0 at the end. A scan from 0 to 0 visits an
  * element exactly once if it is there all the time. */

@@ -193,6 +193,17 @@ __attribute__((flatten)) bool nodes_read_child(struct nodes *n, const struct tre
     return true;
 }
 
+int nodes_sift(struct nodes *n, uint64_t number, struct slice value)
+{
+    uint8_t key[NODES_KEY_BYTES];
+    if (!nodes_spend(n, 0) || number >= n->head.next_node || drafts_find(n->drafts, number) != NULL)
+        return 0;
+    int st = n->rows->ops->sift(n->rows, n, nodes_key(key, n->head.object, number), value);
+    if (st == ST_COLD)
+        nodes_fail(n, st, number);
+    return st;
+}
+
 static struct drafts *drafts_of(struct nodes *n)
 {
     if (n->drafts == NULL)

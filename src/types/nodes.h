@@ -100,6 +100,8 @@ bool nodes_spend(struct nodes *n, size_t bytes);
 bool nodes_read_root(struct nodes *n, enum head_tree tree, struct tree_node *ret_node);
 bool nodes_read_child(struct nodes *n, const struct tree_node *parent, struct leaf_ref ref,
                       struct tree_node *ret_node);
+/* ops->sift() for a leaf. Unless that returns 0 or ST_NOTFOUND, the run has failed. */
+int nodes_sift(struct nodes *n, uint64_t number, struct slice value);
 /* The index of an inner node that was just read, or NULL if it gets none. May move node->entries.
  */
 const struct child_index *nodes_index(struct nodes *n, struct tree_node *node);

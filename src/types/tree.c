@@ -226,6 +226,7 @@ void tree_walk(struct nodes *n, enum head_tree tree, uint64_t first, uint64_t co
     walk->count = min(count, all - walk->first);
     walk->reverse = reverse;
     walk->search = false;
+    walk->sought = NULL;
     walk->passed = reverse ? all - walk->first - walk->count : walk->first;
     walk->edits = n->edits[tree];
     walk->ready = 0;
@@ -262,7 +263,10 @@ bool tree_walk_next(struct tree_walk *walk, struct leaf_entry *ret_entry)
         return false;
     CHECK(walk->edits == n->edits[walk->tree]);
     if (walk->ready == 0 && !walk_seek(walk)) {
-        ask_ahead(walk);
+        if (walk->sought != NULL)
+            tree_sift(walk);
+        else
+            ask_ahead(walk);
         walk->count = 0;
         return false;
     }

@@ -72,6 +72,7 @@ struct tree_walk {
     bool reverse;
     bool search; /* the caller may stop early, so read-ahead is limited to a multiple of `passed` */
     uint64_t passed; /* entries visited, plus those that precede the range in walk order */
+    const struct slice *sought; /* for tree_sift(), which then also reads ahead; or NULL */
     uint64_t edits;
     struct slice leaf;               /* the current leaf; in a forward walk, its unread part */
     uint64_t ready;                  /* entries that can be taken without a seek */
@@ -82,3 +83,7 @@ struct tree_walk {
 void tree_walk(struct nodes *n, enum head_tree tree, uint64_t first, uint64_t count, bool reverse,
                struct tree_walk *walk);
 bool tree_walk_next(struct tree_walk *walk, struct leaf_entry *ret_entry);
+/* Passes the next leaves of a list, as long as they lack walk->sought. Call between two leaves. */
+void tree_sift(struct tree_walk *walk);
+/* Whether the row of a list's leaf has an entry with this value, or is malformed. */
+bool tree_leaf_has(struct slice row, struct slice value);

@@ -21,6 +21,7 @@
 
 #define TREE_ROWS_CHECK_NODES 256
 
+struct nodes;
 struct tree_rows;
 
 /* `owner` is the argument of collection_open(). It identifies a row's keyspace and partition. */
@@ -29,6 +30,10 @@ struct tree_rows_ops {
      * put(), remove() or adopt(). */
     int (*get)(struct tree_rows *rows, const void *owner, struct slice key,
                struct slice *ret_value);
+    /* Whether a leaf of a list has the value, for tree_sift(). Returns 0 if it may, ST_NOTFOUND, or
+     * ST_COLD if a later run will know. A run asks about one list and one value only. */
+    int (*sift)(struct tree_rows *rows, const struct nodes *list, struct slice key,
+                struct slice value);
     /* Only collection_save() calls these three. They copy what they keep. The key that is removed
      * may be cold. adopt() announces a new object, before its first node is put. */
     void (*put)(struct tree_rows *rows, const void *owner, struct slice key, struct slice value);
@@ -60,6 +65,7 @@ struct tree_rows {
     struct tree_ahead *ahead; /* tree_ahead.h; NULL: no read-ahead */
     struct draft_pool *pool;  /* draft_pool.h; NULL: inner nodes are searched linearly */
     uint64_t now_ms;          /* fields of hashes expire by this time (hash_ttl.h) */
+    uint64_t long_bytes; /* a larger collection may not fit in the cache; unused without sift() */
 
     /* The remaining fields must start as 0. */
     int status;

@@ -30,6 +30,30 @@ bool type_list_set(struct collection *c, uint64_t rank, struct slice member)
     return true;
 }
 
+static bool is_long(const struct nodes *n)
+{
+    return n->rows->ops->sift != NULL && head_node_bytes(&n->head) > n->rows->long_bytes;
+}
+
+/* A descent costs more than a leaf, so the first leaf is read in any case: matches may be dense. */
+bool type_list_find(struct collection_walk *walk, struct slice member, uint64_t *passed)
+{
+    struct tree_walk *entries = &walk->entries;
+    const uint64_t before = entries->passed;
+    struct element element;
+    bool found = false;
+    if (is_long(entries->nodes))
+        entries->sought = &member;
+    while (!found && collection_next(walk, &element)) {
+        found = slice_equal(element.member, member);
+        if (unlikely(entries->sought != NULL) && !found && entries->ready == 0)
+            tree_sift(entries);
+    }
+    entries->sought = NULL;
+    *passed += entries->passed - before;
+    return found;
+}
+
 /* Removes one run of neighbouring matches at a time, and searches on from there. */
 uint64_t type_list_remove(struct collection *c, struct slice member, uint64_t limit, bool reverse)
 {
@@ -38,19 +62,17 @@ uint64_t type_list_remove(struct collection *c, struct slice member, uint64_t li
     struct element element;
     CHECK(c->nodes.head.type == TYPE_LIST);
     while (removed < limit) {
-        uint64_t run = 0;
+        uint64_t run = 1;
         (limit == UINT64_MAX ? collection_walk : collection_search)(c, reverse ? 0 : kept, unseen,
                                                                     reverse, &walk);
-        while (run < limit - removed && collection_next(&walk, &element)) {
-            if (slice_equal(element.member, member))
-                run++;
-            else if (run == 0)
-                kept++;
-            else
-                break;
-        }
-        if (run == 0)
+        if (!type_list_find(&walk, member, &kept))
             break;
+        kept--;
+        if (is_long(&c->nodes)) /* or a cold leaf would request the rest of the list */
+            collection_search_anew(&walk);
+        while (run < limit - removed && collection_next(&walk, &element) &&
+               slice_equal(element.member, member))
+            run++;
         uint64_t before = collection_count(c);
         unseen = before - kept - run;
         collection_remove(c, reverse ? unseen : kept, run);

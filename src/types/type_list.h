@@ -11,3 +11,6 @@ bool type_list_set(struct collection *c, uint64_t rank, struct slice member);
 /* Removes the first `limit` elements that equal `member`, or the last ones if `reverse`. UINT64_MAX
  * removes all. Returns the number removed. `member` must not point into the list. */
 uint64_t type_list_remove(struct collection *c, struct slice member, uint64_t limit, bool reverse);
+/* Advances the walk to the next element that equals `member`. *passed counts the elements on the
+ * way, including the match. A long list need not fit in the cache. */
+bool type_list_find(struct collection_walk *walk, struct slice member, uint64_t *passed);

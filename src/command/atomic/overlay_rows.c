@@ -44,6 +44,12 @@ static int place_read_node(struct call *c, const struct key *key, struct record 
     return 0;
 }
 
+static bool place_buffers(struct call *c, const struct key *key)
+{
+    struct record record;
+    return overlay_get(rows_of(c)->overlay, key, &record);
+}
+
 static void weigh(struct call *c, const struct key *key, const struct record *after)
 {
     struct reserve_weight *weight = &rows_of(c)->weight;
@@ -120,6 +126,7 @@ static void place_refuse(struct call *c, enum refusal_kind kind, const char *tex
 const struct call_place_ops overlay_place_ops = {
     .read = place_read,
     .read_node = place_read_node,
+    .buffers = place_buffers,
     .put = place_put,
     .delete = place_delete,
     .key = place_key,
@@ -174,7 +181,9 @@ static int alone_read_node(struct overlay_rows *rows, const struct key *key,
     unsigned shard = node_shard_index(c->node, key->partition);
     if (!shard_reach(rows, shard))
         return ST_COLD;
-    int st = call_node_look(node_shard(c->node, shard)->engine, key, &rows->place.tier_reads,
+    unsigned none = 0;
+    int st = call_node_look(node_shard(c->node, shard)->engine, key,
+                            cold_keys_rereads(c->cold, key) ? &none : &rows->place.tier_reads,
                             ret_record);
     if (unlikely(st == ST_COLD)) {
         rows->missed = true;

@@ -12,6 +12,7 @@
 #include "store/engine_ahead.h"
 #include "store/engine_keyspaces.h"
 #include "store/engine_page.h"
+#include "store/engine_sieve.h"
 
 #ifndef FAKE_PARTITIONS_MAX
 #define FAKE_PARTITIONS_MAX 16384
@@ -26,7 +27,8 @@ struct fake_row {
 };
 
 struct engine {
-    struct map *rows; /* u32 keyspace | key -> struct fake_row */
+    uint64_t cache_bytes; /* only reported; 0: no limit */
+    struct map *rows;     /* u32 keyspace | key -> struct fake_row */
     struct engine_partition *partitions;
     struct list_head fetches;
     struct engine_scan *scan; /* waiting for fake_engine_work() */
@@ -172,6 +174,27 @@ int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_
                         struct record *ret_record)
 {
     return engine_get(e, key, ret_record);
+}
+
+/* It evicts nothing by itself, so no search needs a sieve. */
+uint64_t engine_sieve_cache_bytes(const struct engine *e)
+{
+    return e->cache_bytes != 0 ? e->cache_bytes : UINT64_MAX;
+}
+
+int engine_sieve(struct engine *e, struct sieve_search *search, const struct key *key,
+                 unsigned *tier_reads)
+{
+    return 0;
+}
+
+bool engine_sieve_begin(struct engine *e, const struct key *ticket)
+{
+    return false;
+}
+
+void engine_sieve_wait(struct engine *e, const struct key *ticket, struct engine_wait *wait)
+{
 }
 
 void engine_fetch(struct engine *e, const struct key *key, struct engine_wait *wait)
@@ -328,6 +351,10 @@ void engine_count(struct engine *e, struct engine_count *count)
     e->counts_unknown -= e->counts_unknown > 0;
     fake_count(e, count);
     count->done(count, 0);
+}
+
+void engine_count_cancel(struct engine *e, struct engine_count *count)
+{
 }
 
 int engine_count_known(struct engine *e, uint32_t keyspace, uint64_t *ret_keys,
