@@ -197,7 +197,9 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
         serve_block(i, &b->holder);
         break;
     case LANE_COLD:
-        if (b->reached > i->lane.rows)
+        if (b->cold.advanced)
+            i->lane.rows = 0;
+        else if (b->reached > i->lane.rows)
             i->lane.rows = b->reached;
         else
             i->lane.tries++; /* its rows may be pushing one another out of memory */

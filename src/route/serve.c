@@ -545,6 +545,8 @@ void serve_fetch(struct serve_item *i, struct group *g)
 {
     struct front *f = i->batch->front;
     metrics_add(&f->node->metrics[f->shard->id].cold_waits, 1);
+    if (f->reach->machine->cold.advanced)
+        i->rounds = 0;
     if (++i->rounds > FETCH_ROUNDS_MAX) {
         serve_refuse(i, FETCH_ROUNDS_TEXT);
         return;
