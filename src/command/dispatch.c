@@ -363,9 +363,7 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
             s->forwards = true; /* shards read the cold keys of a pipeline side by side */
             return false;
         }
-        if (c->found_more)
-            s->fetch_rounds = 0;
-        if (++s->fetch_rounds > FETCH_ROUNDS_MAX) {
+        if (fetch_gives_up(c, &s->fetch_rounds)) {
             reply_error(c, FETCH_ROUNDS_TEXT);
             fetch_failed(s, c, output_start);
             return true;

@@ -84,6 +84,7 @@ struct shards {
     char peer[SESSION_ADDRESS_BYTES];
     struct caller *caller; /* a copy of the session's, for scripts */
     unsigned left;         /* parts under way */
+    bool gone;             /* atomic: the client is, so reads fetch nothing more */
     struct part *parts[NODE_SHARDS_MAX];
 };
 
@@ -471,12 +472,11 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
         reply_truncate(&part->reply, mark);
     if (unlikely(c.status == ST_AGAIN))
         return item_hold(part, &c);
-    if (c.status == ST_COLD && c.found_more)
-        part->fetch_rounds = 0;
-    if (c.status == ST_COLD && ++part->fetch_rounds > FETCH_ROUNDS_MAX) {
+    if (c.status == ST_COLD &&
+        !((c.command->flags & CMD_READONLY) && __atomic_load_n(&w->gone, __ATOMIC_RELAXED))) {
+        if (!fetch_gives_up(&c, &part->fetch_rounds))
+            return item_fetch(part, &c);
         reply_error(&c, FETCH_ROUNDS_TEXT);
-    } else if (c.status == ST_COLD) {
-        return item_fetch(part, &c);
     }
     part->slowed = false;
     part->fetch_rounds = 0;
@@ -643,6 +643,7 @@ static void shards_resume(struct gather *g)
 static void shards_end(struct gather *g)
 {
     struct shards *w = container_of(g, struct shards, gather);
+    __atomic_store_n(&w->gone, true, __ATOMIC_RELAXED);
     if (w->left > 0)
         return; /* part_back() has it freed */
     for (unsigned i = 0; i < w->home->node->shards; i++)
