@@ -3,8 +3,8 @@
  * A share is one shard's work: a task that goes to that shard and returns to the client's (home).
  * It has one part for the whole shard, or one for each requested partition. The results are
  * delivered when all shares have returned. On release the shares visit their shards again, because
- * a scan must be freed on the thread that created it. If the client disconnects, the release waits
- * until all shares have returned. */
+ * a scan must be freed on the thread that created it. If the client disconnects, the unfinished
+ * parts are stopped, and the release waits until all shares have returned. */
 #include "relay/scatter_shards.h"
 
 #include <stdlib.h>
@@ -17,6 +17,7 @@ struct shards;
 
 struct share {
     struct env_task task;
+    struct env_task stop; /* follows `task`, which may be on its way in either direction */
     struct shards *of;
     unsigned shard;
     unsigned waits; /* unfinished parts; used on its shard's thread */
@@ -27,6 +28,7 @@ struct part {
     struct share *share;
     int partition; /* -1: the whole shard */
     int st;
+    bool ended; /* used on its shard's thread */
     union {
         struct engine_scan scan;
         struct engine_count count;
@@ -45,14 +47,14 @@ struct shards {
     struct part parts[];
 };
 
-static void send(struct share *share, struct shard *from, unsigned to,
+static void send(struct env_task *task, struct shard *from, unsigned to,
                  void (*run)(struct env_task *task, struct shard *on))
 {
-    share->task.run = run;
+    task->run = run;
     if (from->id == to)
-        run(&share->task, from);
+        run(task, from);
     else
-        from->env->ops->post(from->env, to, &share->task, true);
+        from->env->ops->post(from->env, to, task, true);
 }
 
 /* Runs `run` on each share's shard. Calls `back` if all shares return before this function does. */
@@ -61,7 +63,7 @@ static void send_all(struct shards *x, void (*run)(struct env_task *task, struct
 {
     x->left = x->share_count + 1;
     for (unsigned i = 0; i < x->share_count; i++)
-        send(&x->shares[i], x->home, x->shares[i].shard, run);
+        send(&x->shares[i].task, x->home, x->shares[i].shard, run);
     if (--x->left == 0)
         back(x);
 }
@@ -91,16 +93,18 @@ static void share_free(struct env_task *task, struct shard *on)
     for (unsigned i = 0; i < x->part_count; i++)
         if (x->parts[i].share == share)
             engine_scan_free(&x->parts[i].scan);
-    send(share, on, x->home->id, on_freed);
+    send(&share->task, on, x->home->id, on_freed);
 }
+
+static void stop_all(struct shards *x);
 
 static void release(struct scatter *s)
 {
     struct shards *x = s->asked;
     x->released = true;
     if (x->left > 0)
-        return; /* all_answered() calls this again */
-    if (s->counts)
+        stop_all(x); /* all_answered() calls this again */
+    else if (s->counts)
         all_freed(x);
     else
         send_all(x, share_free, all_freed);
@@ -147,11 +151,12 @@ static void part_done(struct part *part, int st)
     struct share *share = part->share;
     struct shard *home = share->of->home, *on = node_shard(home->node, share->shard);
     part->st = st;
+    part->ended = true;
     if (--share->waits > 0)
         return;
     if (on != home)
         share->lsn = shard_settle(on);
-    send(share, on, home->id, share_back);
+    send(&share->task, on, home->id, share_back);
 }
 
 static void scan_done(struct engine_scan *scan, int st)
@@ -162,6 +167,38 @@ static void scan_done(struct engine_scan *scan, int st)
 static void count_done(struct engine_count *count, int st)
 {
     part_done(container_of(count, struct part, count), st);
+}
+
+/* --- stopping --- */
+
+static void stop_back(struct env_task *task, struct shard *on)
+{
+    share_back(&container_of(task, struct share, stop)->task, on);
+}
+
+static void share_stop(struct env_task *task, struct shard *on)
+{
+    struct share *share = container_of(task, struct share, stop);
+    struct shards *x = share->of;
+    for (struct part *p = x->parts; p < x->parts + x->part_count; p++) {
+        if (p->share != share || p->ended)
+            continue;
+        if (x->scatter->counts)
+            engine_count_cancel(on->engine, &p->count);
+        else
+            engine_scan_free(&p->scan);
+        part_done(p, ST_CLOSED);
+    }
+    send(&share->stop, on, x->home->id, stop_back);
+}
+
+static void stop_all(struct shards *x)
+{
+    x->left += x->share_count + 1;
+    for (unsigned i = 0; i < x->share_count; i++)
+        send(&x->shares[i].stop, x->home, x->shares[i].shard, share_stop);
+    if (--x->left == 0)
+        all_answered(x);
 }
 
 /* --- starting --- */

@@ -83,6 +83,13 @@ void route_free(struct route *r)
     if (r == NULL)
         return;
     r->gone = true;
+    list_foreach (node, &r->parts) {
+        struct route_part *part = list_entry(node, struct route_part, link);
+        if (!r->sleeps && part->rpc != NULL)
+            rpc_abandon(part->rpc);
+        else if (!r->sleeps)
+            serve_abandon(&part->batch);
+    }
     route_parts_drop(r);
     if (list_empty(&r->parts))
         route_destroy(r);

@@ -31,6 +31,7 @@ struct rpc {
     uint32_t link;
     bool dropped;       /* perhaps: its id is one of an earlier life's */
     uint64_t queues_us; /* then it still stood in a queue */
+    uint16_t group;     /* of its message, which decides the shard that gets it */
 };
 
 _Static_assert(SERVE_COORDINATES < ASK_AFTER && RING_REPLICAS_MAX < 16,
@@ -56,7 +57,8 @@ struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request 
     struct buffer *body = &r->body;
     struct rpc *x = mem_zalloc(sizeof(*x));
     CHECK(count > 0 && count <= ASK_ITEMS_MAX);
-    *x = (struct rpc){r, owner, ++r->rpc_last, node, count, reach_link(r, node), false, 0};
+    *x = (struct rpc){r,     owner, ++r->rpc_last,         node, count, reach_link(r, node),
+                      false, 0,     requests[0]->partition};
     map64_put(r->rpcs, x->id, x);
     buffer_append_u8(body, ASK_FORMAT);
     buffer_append_u16(body, (uint16_t)count);
@@ -94,6 +96,23 @@ void rpc_ping(struct front *f, uint64_t node)
                 .body = slice_make(body, sizeof(body))},
     };
     groups_tell(f->node->groups[f->shard->id], node, &m);
+}
+
+void rpc_abandon(struct rpc *x)
+{
+    struct front *f = x->reach->front;
+    struct groups *groups = f->node->groups[f->shard->id];
+    uint8_t body[ASK_ABANDON_BYTES] = {ASK_FORMAT};
+    bytes_put_u64(body + ASK_HEAD_BYTES, x->id);
+    struct raft_message m = {
+        .code = MESSAGE_ASK,
+        .group = x->group,
+        .ask = {.id = ++x->reach->rpc_last,
+                .shard = (uint16_t)f->shard->id,
+                .body = slice_make(body, sizeof(body))},
+    };
+    if (groups != NULL)
+        groups_tell(groups, x->node, &m);
 }
 
 void rpc_drop(struct rpc *x)

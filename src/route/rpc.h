@@ -31,5 +31,6 @@ bool rpc_broken(const struct rpc *x);        /* whether the link that carried it
 bool rpc_queues(const struct rpc *x);        /* whether the node recently reported it as queued */
 uint64_t rpc_queued_us(const struct rpc *x); /* when it last did so; 0: never */
 void rpc_drop(struct rpc *x);                /* stops waiting for the answer */
+void rpc_abandon(struct rpc *x);             /* tells the node, which stops if it only reads */
 void rpc_message(struct front *f, uint64_t from, const struct raft_message *message);
 void rpc_free_all(struct reach *r); /* at shutdown; includes requests at other shards */

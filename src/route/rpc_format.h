@@ -10,7 +10,10 @@
  *
  *   ANSWER: u8 format 1 | u16 n | n x (u8 enum serve_outcome | u64 leader | u32 length | result)
  *
- * An ASK without items is a ping. An ANSWER with id ASK_TOLD_ID reports a dropped ASK. It has no
+ * An ASK without items is a ping. A u64 may follow: the id of an earlier ASK whose answer is no
+ * longer wanted. Older builds do not read it.
+ *
+ * An ANSWER with id ASK_TOLD_ID reports a dropped ASK. It has no
  * items, only a u64: the highest id seen from the asker.
  *
  * Deadlines (rpc_deadline.h) are in microseconds, in the header's `term`. In an ANSWER it is the
@@ -24,6 +27,7 @@
 #define ASK_HEAD_BYTES        (1 + 2)
 #define ASK_TOLD_ID           UINT64_MAX /* never the id of an ASK */
 #define ASK_TOLD_BYTES        (ASK_HEAD_BYTES + 8)
+#define ASK_ABANDON_BYTES     (ASK_HEAD_BYTES + 8)
 #define ASK_ITEM_HEAD_BYTES   (2 + 1 + 4)
 #define ASK_ANSWER_HEAD_BYTES (1 + 8 + 4)
 #define ASK_ITEMS_MAX         16384

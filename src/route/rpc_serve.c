@@ -439,6 +439,18 @@ static void answer_dropped(struct front *f, uint64_t from, unsigned shard)
     answer_send(f, from, shard, ASK_TOLD_ID, buffer_slice(&body));
 }
 
+static void abandon(struct reach *r, uint64_t from, unsigned shard, uint64_t id)
+{
+    list_foreach (node, &r->incoming) {
+        struct incoming *in = list_entry(node, struct incoming, link);
+        if (in->id != id || in->from != from || in->shard != shard)
+            continue;
+        for (unsigned i = 0; i < NODE_SHARDS_MAX; i++)
+            if (in->parts[i] != NULL)
+                serve_abandon(&in->parts[i]->batch);
+    }
+}
+
 void rpc_serve(struct front *f, uint64_t from, const struct raft_message *ask)
 {
     struct reach *r = f->reach;
@@ -453,6 +465,8 @@ void rpc_serve(struct front *f, uint64_t from, const struct raft_message *ask)
         answer_dropped(f, from, m->shard);
         return;
     }
+    if (count == 0 && m->body.len == ASK_ABANDON_BYTES)
+        abandon(r, from, m->shard, bytes_get_u64(m->body.data + ASK_HEAD_BYTES));
     if (count == 0 || r->answering >= REACH_INCOMING_MAX + r->sleepers) {
         answer_busy(f, from, m, count);
         return;

@@ -88,6 +88,7 @@ struct serve_batch {
     struct front *front;     /* of where it runs */
     uint64_t promised_bytes; /* of the values that its proposed writes answer with */
     unsigned left;
+    bool unwanted; /* atomic: serve_abandon() */
     bool running;
     bool lanes; /* some items need one */
 };
@@ -97,6 +98,9 @@ bool serve_send(struct serve_batch *b, struct front *f);
 /* Ends what is under way on the sender's own shard, or at the end of all on any: done will not be
  * called; items not done are SERVE_UNCERTAIN, or SERVE_BUSY when they were not begun. */
 void serve_cancel(struct serve_batch *b);
+/* From the sender's thread, until `done`: nobody wants the results. If the batch only reads, it
+ * ends at the next tick, as if its time were over. */
+void serve_abandon(struct serve_batch *b);
 /* At each tick: batches whose time is over end. */
 void serve_due(struct front *f, uint64_t now_us);
 /* At each tick: who waits for a lock looks again, and pushes who holds it for long. */

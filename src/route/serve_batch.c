@@ -208,13 +208,26 @@ static bool is_counting(const struct serve_batch *b, uint64_t now_us)
     return scans;
 }
 
+void serve_abandon(struct serve_batch *b)
+{
+    __atomic_store_n(&b->unwanted, true, __ATOMIC_RELAXED);
+}
+
+static bool is_unwanted(const struct serve_batch *b)
+{
+    bool unwanted = __atomic_load_n(&b->unwanted, __ATOMIC_RELAXED);
+    for (unsigned n = 0; unwanted && n < b->count; n++)
+        unwanted = !b->items[n].request.write;
+    return unwanted;
+}
+
 void serve_due(struct front *f, uint64_t now_us)
 {
     struct list_head *all = &f->reach->batches;
     list_foreach_safe (node, spare, all) {
         struct serve_batch *b = list_entry(node, struct serve_batch, link);
-        if (b->due_us > now_us || (b->lanes && lane_keeps(b, now_us)) || is_excused(b) ||
-            is_counting(b, now_us))
+        if (!is_unwanted(b) && (b->due_us > now_us || (b->lanes && lane_keeps(b, now_us)) ||
+                                is_excused(b) || is_counting(b, now_us)))
             continue;
         stop(b);
         over(b);
