@@ -16,10 +16,12 @@
 #include "base/mem.h"
 #include "command/access/auth.h"
 #include "command/front.h"
+#include "command/only_reads.h"
 #include "command/session.h"
 #include "net/loop.h"
 #include "net/peers.h"
 #include "node/config.h"
+#include "run/peer_gone.h"
 #include "run/shard_thread.h"
 #include "tls/tls.h"
 
@@ -40,6 +42,7 @@ struct conn {
     bool killed;              /* close at once */
     bool output_full;         /* the session waits for output to drain */
     bool heard;               /* its first bytes have come */
+    bool probed;              /* peer_gone.h */
     uint64_t output_bytes;    /* as counted in the metric client_output_bytes */
     bool room_made;           /* it was held back, and its session has not been told of the room */
     bool stalled;             /* the client has stopped reading */
@@ -675,6 +678,13 @@ static void end_held_up(struct shard_thread *t)
     }
 }
 
+static bool reads_for_nobody(struct conn *c)
+{
+    return c->socket.ended && session_output_pending(c->session) == 0 &&
+           session_only_reads(c->session) && peer_sent_no_more(&c->socket) &&
+           peer_is_gone(c->socket.fd, &c->probed);
+}
+
 void conn_tick_some(struct shard_thread *t)
 {
     if (unlikely(atomic_load_explicit(&t->shared->stands_in, memory_order_relaxed)))
@@ -686,7 +696,7 @@ void conn_tick_some(struct shard_thread *t)
         struct list_node *node = list_pop_front(&t->conns.all);
         struct conn *c = list_entry(node, struct conn, link);
         list_push_back(&t->conns.all, node);
-        if (!c->socket.closing && !session_tick(c->session))
+        if (!c->socket.closing && (!session_tick(c->session) || reads_for_nobody(c)))
             conn_close(c);
         if (!c->socket.closing)
             look_at_reading(c);
