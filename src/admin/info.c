@@ -145,6 +145,8 @@ static void info_memory(struct call *c, struct buffer *out, const struct figures
     config_format(call_settings(c), CONFIG_INDEX_maxmemory_policy, policy);
     line_size(out, "maxmemory", (uint64_t)call_settings(c)->maxmemory);
     line_text(out, "maxmemory_policy", policy);
+    line(out, "request_memory_used", budget_used(&c->node->large.budget));
+    line(out, "request_memory_limit", budget_limit(&c->node->large.budget));
     buffer_printf(out, "mem_fragmentation_ratio:%.2f\r\n",
                   used == 0 ? 0.0 : (double)rss / (double)used);
     line(out, "mem_fragmentation_bytes", rss > used ? rss - used : 0);

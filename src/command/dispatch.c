@@ -30,7 +30,8 @@
 #include "command/stats/top_sampler.h"
 #include "node/shard_loan.h"
 
-#define KEYS_KEEP 4096 /* front->keys grown beyond this is given back */
+#define KEYS_KEEP   4096 /* front->keys grown beyond this is given back */
+#define SCAN_COPIES 4    /* of its rows: loaded, collected, merged, and in the reply */
 
 static struct shard_metrics *metrics_of(const struct session *s)
 {
@@ -186,6 +187,13 @@ static void call_finish(struct session *s, struct call *c, uint64_t output_start
     dispatch_muted(s);
 }
 
+static __attribute__((noinline)) void count_reply(struct session *s, const struct call *c,
+                                                  uint64_t bytes)
+{
+    command_stats_replied(&s->front->stats[c->command->id], bytes);
+    session_budget_count(s);
+}
+
 /* With a history no write is blind. false: the command runs again when the rows are here. */
 static bool histories_resident(struct call *c)
 {
@@ -235,6 +243,7 @@ static bool run_pending(struct session *s, const struct call *c, uint64_t output
         return false;
     }
     s->pending = NULL;
+    count_reply(s, c, s->reply.written - output_start);
     call_finish(s, &p->call, output_start);
     pending_free(p);
     return true;
@@ -286,6 +295,7 @@ void dispatch_resumed(struct session *s)
         session_wake(s);
         return;
     }
+    count_reply(s, &p->call, s->reply.written - p->output_start);
     call_finish(s, &p->call, p->output_start);
     pending_free(p);
     s->batch_at++;
@@ -335,6 +345,32 @@ static bool may_ask_nodes(const struct command *cmd)
            cmd->does == DO_client_kill || cmd->does == DO_client_unblock || cmd->does == DO_top;
 }
 
+/* Whether a scan waits for the budget. If not, its reply is reserved. */
+static bool scan_waits(struct session *s, const struct call *c)
+{
+    uint64_t bytes = SCAN_COPIES * s->front->stats[c->command->id].reply_bytes;
+    if (session_budget_delays(s, bytes))
+        return true;
+    session_budget_reserve(s, bytes);
+    return false;
+}
+
+/* dispatch_call() while the budget is tight. false: parked. */
+static __attribute__((noinline)) bool call_within_budget(struct session *s, struct call *c)
+{
+    bool awaits_cache = session_budget_awaits_cache(c, s->fetch_rounds > 0);
+    uint64_t wanted = awaits_cache ? 0 : session_budget_call(c, session_budget_admits(s));
+    if (!awaits_cache && wanted == 0)
+        return true;
+    if (gather_first(s))
+        return false;
+    if (awaits_cache)
+        session_delay(s, BUDGET_POLL_US);
+    else
+        session_budget_wait(s, wanted);
+    return false;
+}
+
 /* Runs the handler with the shards at hand. false: parked. */
 static inline __attribute__((always_inline)) bool run(struct session *s, struct call *c)
 {
@@ -347,12 +383,16 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
     bool nodes = unlikely(s->front->clustered) && may_ask_nodes(c->command);
     if ((c->command->flags & CMD_ASYNC) || nodes ||
         (unlikely(c->command->flags & CMD_PUBSUB) && pubsub_takes_long(s, c)))
-        return run_pending(s, c, output_start, NULL);
+        return !((c->command->flags & CMD_READONLY) && scan_waits(s, c)) &&
+               run_pending(s, c, output_start, NULL);
+    const struct budget *budget = &c->node->large.budget;
     struct reply_mark mark = reply_mark(c->reply);
     if (unlikely(c->wrap != WRAP_NONE))
         alone_run(c);
-    else
+    else if (likely(!budget_is_tight(budget)))
         dispatch_call(c);
+    else if (!call_within_budget(s, c))
+        return false;
     if (unlikely(c->parked)) {
         reply_truncate(c->reply, mark);
         return false;
@@ -385,6 +425,8 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
             dispatch_before(s, c, count_keys);
         return false;
     }
+    if (unlikely(c->reply->written - mark.written > budget->small_bytes))
+        count_reply(s, c, c->reply->written - mark.written);
     call_finish(s, c, output_start);
     return true;
 }
@@ -618,6 +660,7 @@ static __attribute__((noinline)) bool output_pauses(struct session *s, uint64_t 
         session_kill(s);
         return true;
     }
+    session_budget_count(s);
     uint64_t most = hard > 0 && hard < OUTPUT_PAUSE_BYTES ? hard : OUTPUT_PAUSE_BYTES;
     if (pending >= most || !session_has_room(s))
         return true;

@@ -67,6 +67,8 @@ static void front_timer_arm(struct front *f)
         uint64_t soon_us = front_now_us(f) + WRITE_RETRY_US;
         due_us = soon_us < due_us ? soon_us : due_us;
     }
+    if (!list_empty(&f->budget_waiters) && front_now_us(f) + BUDGET_POLL_US < due_us)
+        due_us = front_now_us(f) + BUDGET_POLL_US;
     if (due_us != UINT64_MAX)
         f->shard->env->ops->timer(f->shard->env, &f->timer, due_us);
 }
@@ -84,6 +86,7 @@ static void on_timer(struct env_timer *timer)
         front_unpause(f);
     if (f->group->shards != NULL)
         f->group->shards->tick(f, now_us);
+    session_budget_wake(f);
     front_timer_arm(f);
 }
 
@@ -166,6 +169,7 @@ struct front *front_create(struct front_group *group, struct shard *shard)
     list_init(&f->sessions);
     list_init(&f->delayed);
     list_init(&f->paused);
+    list_init(&f->budget_waiters);
     list_init(&f->doomed);
     list_init(&f->forwarded);
     list_init(&f->outbox);

@@ -88,10 +88,11 @@ struct front {
     struct node *node;
     const struct settings *settings; /* the node's settings, reloaded at each session_run() */
 
-    struct list_head sessions;    /* by id */
-    struct list_head delayed;     /* sessions that wait for their due_us */
-    struct list_head paused;      /* sessions that wait for the end of CLIENT PAUSE */
-    struct list_head doomed;      /* sessions to be closed at the turn's end */
+    struct list_head sessions;       /* by id */
+    struct list_head delayed;        /* sessions that wait for their due_us */
+    struct list_head paused;         /* sessions that wait for the end of CLIENT PAUSE */
+    struct list_head budget_waiters; /* sessions that wait for the budget, oldest first */
+    struct list_head doomed;         /* sessions to be closed at the turn's end */
     struct list_head forwarded;   /* parts from other shards that wait here until they may write */
     struct list_head outbox;      /* parts (command batches) to be sent to another shard */
     struct list_head spare_parts; /* free list of relay/shards.c */

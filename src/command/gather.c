@@ -61,6 +61,11 @@ static bool take_replies(struct gather *g)
             break;
     }
     s->reply.muted = muted;
+    if (unlikely(s->budget.active ||
+                 reply_pending(&s->reply) > g->front->node->large.budget.small_bytes)) {
+        session_budget_reserve(s, 0);
+        session_budget_count(s);
+    }
     if (g->home_gate != 0)
         session_gate_add(s, start, g->home_gate);
     return g->taken == count;
@@ -86,6 +91,13 @@ static bool finish(struct gather *g)
     return true;
 }
 
+static void pause_for_output(struct gather *g)
+{
+    g->paused = true;
+    g->session->ops->wake(g->session->host); /* there is output */
+    gather_output_sent(g->session);
+}
+
 void gather_back(struct gather *g)
 {
     struct session *s = g->session;
@@ -94,9 +106,7 @@ void gather_back(struct gather *g)
     } else if (finish(g)) {
         session_wake(s);
     } else {
-        g->paused = true;
-        s->ops->wake(s->host); /* there is output */
-        gather_output_sent(s);
+        pause_for_output(g);
     }
 }
 
@@ -108,7 +118,10 @@ void gather_output_sent(struct session *s)
     if (reply_pending(&s->reply) >= OUTPUT_STEP_BYTES && !session_has_room(s))
         return;
     g->paused = false;
-    g->ops->resume(g);
+    if (g->wanted_bytes != 0)
+        session_budget_wait(s, g->wanted_bytes);
+    else
+        g->ops->resume(g);
 }
 
 /* --- sending --- */
@@ -116,12 +129,15 @@ void gather_output_sent(struct session *s)
 bool gather_send(struct session *s)
 {
     struct gather *g = s->gather;
-    if (!g->ops->send(g)) {
-        session_park(s, WAIT_FORWARD);
-        return false;
+    bool answered = g->ops->send(g);
+    if (answered && finish(g))
+        return true;
+    session_park(s, WAIT_FORWARD);
+    if (answered) {
+        CHECK(g->wanted_bytes != 0); /* so it is not resumed from here */
+        pause_for_output(g);
     }
-    CHECK(finish(g));
-    return true;
+    return false;
 }
 
 void gather_cancel(struct session *s)
@@ -131,6 +147,7 @@ void gather_cancel(struct session *s)
         return;
     s->gather = NULL;
     g->session = NULL;
+    list_remove(&s->budget.link);
     reply_free(&g->home);
     g->ops->end(g);
 }

@@ -35,21 +35,22 @@ struct gather { /* embedded in the transport's own state */
     struct buffer commands;  /* struct gather_command; the transport frees it */
     size_t taken;            /* how many replies were passed to the session */
     struct reply home;
-    uint64_t home_gate; /* the turn whose commit the local replies wait for; 0: none */
-    bool full;          /* to be sent before the next command */
-    bool paused;        /* the remaining replies wait until output has been sent */
+    uint64_t home_gate;    /* the turn whose commit the local replies wait for; 0: none */
+    uint64_t wanted_bytes; /* if not 0, resume() waits for so much of the budget */
+    bool full;             /* to be sent before the next command */
+    bool paused;           /* the remaining replies wait until output has been sent */
 };
 
 struct gather_ops {
     /* Decides whether the current command runs here, is gathered, or waits. */
     enum verdict (*take)(struct session *s, struct call *c);
-    /* Returns true if all commands were answered at once. Otherwise gather_back() is called
-     * later. */
+    /* Returns true if the answers, or the first of them, came at once. Otherwise gather_back() is
+     * called later. */
     bool (*send)(struct gather *g);
     /* Writes a command's reply to the session. Returns false if it has not arrived yet. */
     bool (*reply)(struct gather *g, const struct gather_command *command);
     /* Called when the output can take the remaining replies. NULL if replies always come
-     * together. */
+     * together. With wanted_bytes it is called from a timer. */
     void (*resume)(struct gather *g);
     /* Called when all is answered or the client is gone. Frees `g` once nothing is in flight. */
     void (*end)(struct gather *g);

@@ -57,6 +57,7 @@ struct session *session_create(struct front *home, const struct session_options 
     list_init(&s->versions);
     list_node_init(&s->wait_link);
     list_node_init(&s->doom_link);
+    list_node_init(&s->budget.link);
     abandoned_suspect(s);
     list_push_back(&home->sessions, &s->link);
     return s;
@@ -91,6 +92,7 @@ void session_free(struct session *s)
     if (counts_as_paused(s))
         metrics_sub(&s->front->node->metrics[s->shard->id].blocked_clients, 1);
     blocking_free(s);
+    session_budget_end(s);
     free(s->name);
     free(s->lib_name);
     free(s->lib_version);
@@ -154,6 +156,8 @@ void session_wake(struct session *s)
         metrics_sub(&s->front->node->metrics[s->shard->id].blocked_clients, 1);
     s->wait = WAIT_NONE;
     list_remove(&s->wait_link);
+    if (unlikely(s->block != NULL)) /* its timeout also ends a wait for the budget */
+        list_remove(&s->budget.link);
     if (!s->running)
         s->ops->wake(s->host);
 }
@@ -196,8 +200,9 @@ enum session_state session_run(struct session *s)
     abandoned_look(s);
     s->running = true;
     enum session_state state = dispatch_run(s);
-    if (unlikely(s->large.state != LARGE_NONE || s->resp.args_left > 0 || s->multi != NULL))
-        state = large_request_step(s, state);
+    if (unlikely(s->large.state != LARGE_NONE || s->resp.args_left > 0 || s->multi != NULL ||
+                 s->budget.active))
+        state = session_budget_step(s, large_request_step(s, state));
     s->running = false;
     return state;
 }
@@ -242,6 +247,8 @@ void session_output_done(struct session *s, size_t bytes)
     reply_sent(&s->reply, bytes);
     /* The turn may have taken long, and the client is not idle since it began. */
     s->active_us = s->front->settings->timeout > 0 ? front_now_us(s->front) : turn_us(s);
+    if (unlikely(s->budget.active))
+        session_budget_count(s);
     gather_output_sent(s);
 }
 
@@ -282,6 +289,12 @@ void session_room_made(struct session *s)
     gather_output_sent(s);
 }
 
+void session_stalled(struct session *s, bool stalled)
+{
+    s->budget.stalled = stalled;
+    session_budget_count(s);
+}
+
 bool session_may_evict(const struct session *s)
 {
     return !s->no_evict;
@@ -319,6 +332,7 @@ bool session_tick(struct session *s)
         return false;
     }
     large_request_tick(s, now_us);
+    session_budget_tick(s, now_us);
     if (s->block != NULL) {
         blocking_tick(s);
         return true;

@@ -87,6 +87,9 @@ uint64_t session_output_sent(const struct session *s);
 bool session_is_subscribed(const struct session *s);
 /* For a blocked session that ops->has_room() has refused. */
 void session_room_made(struct session *s);
+/* The client has stopped reading, or reads again. After true the host calls session_run() and
+ * session_room_made(). */
+void session_stalled(struct session *s, bool stalled);
 /* Whether it may be closed when clients' replies together take too much memory (CLIENT NO-EVICT).
  */
 bool session_may_evict(const struct session *s);

@@ -6,6 +6,7 @@
 #include "command/front_state.h"
 #include "command/large_request.h"
 #include "command/session.h"
+#include "command/session_budget.h"
 #include "command/shown_places.h"
 #include "store/cold_keys.h"
 #include "wire/resp.h"
@@ -104,6 +105,7 @@ struct session {
     uint64_t script_txn_reply_end;
     struct shard_hold hold;
     struct large_request large;
+    struct session_budget budget;
     struct call_pending *pending;
     struct block *block; /* NULL unless the current command may block */
     bool running;        /* in session_run() */
@@ -164,7 +166,7 @@ struct session {
 /* Whether a session that has OUTPUT_STEP_BYTES queued may queue more. */
 static inline bool session_has_room(const struct session *s)
 {
-    return s->ops->has_room == NULL || s->ops->has_room(s->host);
+    return (s->ops->has_room == NULL || s->ops->has_room(s->host)) && session_budget_has_room(s);
 }
 
 void session_wake(struct session *s); /* resumes a parked session */

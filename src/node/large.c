@@ -3,9 +3,11 @@
 #include "node/config.h"
 #include "node/node.h"
 
-#define CLAIM_US          200000
-#define MEMORY_PART       32
-#define DEFAULT_BYTES_MAX (UINT64_C(64) << 20)
+#define CLAIM_US           200000
+#define MEMORY_PART        32
+#define REPLY_PART         8  /* of the machine: for its rows and itself, on top of a full budget */
+#define REPLY_PART_CLUSTER 16 /* it is copied into a batch, a message and a route too */
+#define DEFAULT_BYTES_MAX  (UINT64_C(64) << 20)
 
 bool large_slot_wanted(const struct large_slot *slot, uint64_t now_us)
 {
@@ -30,6 +32,12 @@ void large_slot_give(struct large_slot *slot)
     CHECK(was_taken);
 }
 
+void large_slot_leave(struct large_slot *slot, uint64_t rank)
+{
+    if (rank == __atomic_load_n(&slot->first_rank, __ATOMIC_RELAXED))
+        __atomic_store_n(&slot->first_until_us, 0, __ATOMIC_RELAXED);
+}
+
 uint64_t large_default_bytes(uint64_t memory_bytes)
 {
     uint64_t bytes = memory_bytes / MEMORY_PART >> 20 << 20; /* errors name whole MiB */
@@ -50,4 +58,15 @@ uint64_t large_value_bytes_max(const struct node *node)
     const struct settings *s = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
     uint64_t bytes = large_command_bytes_max(node);
     return (uint64_t)s->value_bytes_max < bytes ? (uint64_t)s->value_bytes_max : bytes;
+}
+
+uint64_t large_reply_bytes_max(const struct node *node, bool in_cluster)
+{
+    uint64_t machine = __atomic_load_n(&node->large.machine_bytes, __ATOMIC_RELAXED);
+    if (machine == 0)
+        return UINT64_MAX;
+    uint64_t bytes = machine / (in_cluster ? REPLY_PART_CLUSTER : REPLY_PART) >> 20 << 20;
+    /* What one command has written can be read. */
+    uint64_t least = (in_cluster ? large_command_bytes_max(node) : 0) + (1u << 20);
+    return bytes > least ? bytes : least;
 }

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "node/budget.h"
+
 #define LARGE_ABOVE_BYTES (UINT64_C(8) << 20)
 #define LARGE_POLL_US     10000 /* a waiter tries again after this time */
 
@@ -19,20 +21,23 @@ struct large_slot {
 };
 
 struct large {
-    uint64_t above_bytes;      /* LARGE_ABOVE_BYTES; lower in simulations */
-    uint64_t memory_bytes;     /* this node's, within maxmemory; 0: unknown. Relaxed atomic */
-    uint64_t default_bytes;    /* large_default_bytes() of the smallest member. Relaxed atomic */
-    uint64_t machine_bytes;    /* the same whatever maxmemory is; 0: unknown. Relaxed atomic */
-    uint64_t smallest_bytes;   /* machine_bytes of the smallest member. Relaxed atomic */
-    struct large_slot request; /* command/large_request.h */
-    struct large_slot entry;   /* group/group_large.h */
-    struct large_slot answer;  /* route/rpc_serve.c */
+    uint64_t above_bytes;        /* LARGE_ABOVE_BYTES; lower in simulations */
+    uint64_t memory_bytes;       /* this node's, within maxmemory; 0: unknown. Relaxed atomic */
+    uint64_t default_bytes;      /* large_default_bytes() of the smallest member. Relaxed atomic */
+    uint64_t machine_bytes;      /* the same whatever maxmemory is; 0: unknown. Relaxed atomic */
+    uint64_t smallest_bytes;     /* machine_bytes of the smallest member. Relaxed atomic */
+    struct large_slot request;   /* command/large_request.h */
+    struct large_slot entry;     /* group/group_large.h */
+    struct large_slot answer;    /* route/rpc_serve.c */
+    struct large_slot overdraft; /* command/session_budget.h */
+    struct budget budget;
 };
 
 /* Returns false if the caller has to try again. The waiter with the lowest rank is next, unless it
  * stops trying. */
 bool large_slot_take(struct large_slot *slot, uint64_t rank, uint64_t now_us);
 void large_slot_give(struct large_slot *slot);
+void large_slot_leave(struct large_slot *slot, uint64_t rank); /* that waiter stops trying */
 bool large_slot_wanted(const struct large_slot *slot, uint64_t now_us); /* it has a waiter */
 
 /* The default of cluster-command-bytes-max that this much memory allows. */
@@ -44,3 +49,10 @@ struct node;
 uint64_t large_command_bytes_max(const struct node *node);
 /* The same, or value-bytes-max if that is lower. */
 uint64_t large_value_bytes_max(const struct node *node);
+/* The longest reply of several values or elements that fits in the machine with its copies.
+ * maxmemory does not lower it. */
+uint64_t large_reply_bytes_max(const struct node *node, bool in_cluster);
+/* The error for a longer one. Its argument is that limit in MiB. */
+#define LARGE_REPLY_TEXT                                                                       \
+    "ERR The reply would be longer than %u MiB, which is all that fits in this node's memory." \
+    " Ask for less at a time, or raise the memory limit of the node's container"

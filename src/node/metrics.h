@@ -26,6 +26,7 @@
     X(acl_denied_channel, "commands refused for the channels")                            \
     X(writes_refused_diskfull, "writes refused for lack of disk space")                   \
     X(writes_slowed, "times a writer was parked by back-pressure")                        \
+    X(request_memory_waits, "times that a request waited for memory")                     \
     X(cold_waits, "commands that waited for a read from disk")                            \
     X(commands_forwarded, "commands sent on to another shard")                            \
     X(shard_loans, "times that a shard borrowed the keys of another one")                 \

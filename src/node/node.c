@@ -37,6 +37,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
     node->hlc_floor = options->hlc_floor;
     node->clock_kept = options->clock_kept;
     node->large.above_bytes = LARGE_ABOVE_BYTES;
+    budget_init(&node->large.budget);
     node->reshard.limits = RESHARD_LIMITS_DEFAULT;
     node->grow_bytes = node->grow_lsn = UINT64_MAX;
     node->hlc_reserved = ~UINT64_C(0);

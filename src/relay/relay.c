@@ -43,7 +43,9 @@
 /* Gathered at most, before it is sent. */
 #define RELAY_ITEMS_MAX 256
 #define RELAY_BYTES_MAX (4u << 20)
-#define UNKNOWN_WAIT_US 20000 /* then it is looked again whether the cluster is known */
+#define UNSEEN_BYTES    (256u << 10) /* expected of a command that this shard has not answered yet */
+#define TXN_BYTES       (1u << 20)   /* expected of a transaction: it holds its rows here */
+#define UNKNOWN_WAIT_US 20000        /* then it is looked again whether the cluster is known */
 
 static const struct gather_ops gather_ops;
 
@@ -188,10 +190,36 @@ struct relay_answer *relay_answer_add(struct relay *y, enum relay_merge merge)
     return (struct relay_answer *)(y->answers.data + y->answers.len) - 1;
 }
 
+static bool is_data(const struct call *c)
+{
+    const uint32_t elsewhere = CMD_SESSION | CMD_ALL | CMD_ASYNC | CMD_KEYSPACES;
+    return c->key_count > 0 && (c->command->flags & elsewhere) == 0;
+}
+
+static uint64_t expected_bytes(const struct call *c)
+{
+    uint64_t bytes = c->front->stats[c->command->id].reply_bytes;
+    return likely(bytes != 0) ? bytes : UNSEEN_BYTES;
+}
+
+/* Whether the session was parked for the budget. A read that is probably short goes ahead, as its
+ * result can be dropped (route_may_pause()). */
+static bool awaits_budget(struct session *s, const struct call *c)
+{
+    uint32_t flags = c->command->flags;
+    bool has_data = s->multi != NULL
+                        ? c->command->does == DO_exec
+                        : is_data(c) || (flags & CMD_SCRIPT) || c->command->does == DO_req;
+    bool may_try = (flags & (CMD_READONLY | CMD_SCRIPT)) == CMD_READONLY && s->budget.was_short;
+    return has_data && !may_try && session_budget_delays(s, expected_bytes(c));
+}
+
 enum verdict relay_gathered(struct relay *y, const struct call *c)
 {
-    y->gather.full |=
-        route_count(y->route) >= RELAY_ITEMS_MAX || route_bytes(y->route) >= RELAY_BYTES_MAX;
+    y->expected_bytes += expected_bytes(c) + (y->txn != NULL ? TXN_BYTES : 0);
+    y->gather.full |= route_count(y->route) >= RELAY_ITEMS_MAX ||
+                      route_bytes(y->route) >= RELAY_BYTES_MAX ||
+                      y->expected_bytes >= c->front->part_bytes;
     return gather_add(&y->gather, c, (uint32_t)(y->answers.len / sizeof(struct relay_answer) - 1));
 }
 
@@ -255,12 +283,6 @@ static void parts_add(struct relay *y, const struct call *c, struct relay_answer
 
 /* --- what is done with a command --- */
 
-static bool is_data(const struct call *c)
-{
-    const uint32_t elsewhere = CMD_SESSION | CMD_ALL | CMD_ASYNC | CMD_KEYSPACES;
-    return c->key_count > 0 && (c->command->flags & elsewhere) == 0;
-}
-
 /* A read of a group that is led here, by a lease. false: not done. */
 static bool read_here(struct session *s, struct call *c)
 {
@@ -268,10 +290,13 @@ static bool read_here(struct session *s, struct call *c)
     struct reach *r = f->reach;
     uint16_t partition = c->keys[0].key.partition;
     struct groups *gs = f->node->groups[f->shard->id];
+    const struct budget *budget = &f->node->large.budget;
     if ((c->command->flags & CMD_WRITE) || node_shard_index(f->node, partition) != f->shard->id ||
         c->keys[0].key.keyspace != r->spaces.incarnation[c->db] || gs == NULL ||
         unlikely(s->versions_absent > 0) || /* the answer is looked at */
         (unlikely(c->command->flags & CMD_NODES) && eval_read_waits(f)) ||
+        (unlikely(budget_is_tight(budget)) && /* a route's result can wait */
+         (!session_budget_admits(s) || session_budget_awaits_cache(c, false))) ||
         (s->gather != NULL && route_touches(relay_get(s)->route, partition)))
         return false;
     struct group *g = groups_find(gs, partition);
@@ -294,8 +319,10 @@ static bool read_here(struct session *s, struct call *c)
     if (unlikely(place.spent_ns != 0))
         eval_count_read_ns(f, place.spent_ns);
     session_touch(s, partition);
-    if (likely(c->status == 0))
+    if (likely(c->status == 0)) {
+        relay_replied(s, c->command, c->reply->written - mark.written);
         return true;
+    }
     reply_truncate(c->reply, mark);
     c->status = 0;
     return false;
@@ -441,7 +468,7 @@ enum verdict relay_txn(struct session *s, struct call *c)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     struct machine_head head;
-    if (gather_first(s))
+    if (gather_first(s) || session_budget_delays(s, TXN_BYTES))
         return VERDICT_PARKED;
     c->reply = &s->reply;
     struct relay *y = relay_get(s);
@@ -523,6 +550,8 @@ static enum verdict relay_take(struct session *s, struct call *c)
     if (unlikely(needs_confirmed_view(s, c)) && relay_quorum_waits(s))
         return VERDICT_PARKED;
     s->unknown_since_us = 0;
+    if (unlikely(budget_is_tight(&c->node->large.budget)) && awaits_budget(s, c))
+        return VERDICT_PARKED;
     if (unlikely(c->command->does == DO_req))
         return relay_request(s, c);
     if (unlikely(c->command->flags & CMD_SCRIPT) && s->multi == NULL)
@@ -548,6 +577,7 @@ static const struct gather_ops gather_ops = {
     .take = relay_take,
     .send = relay_send,
     .reply = relay_reply,
+    .resume = relay_resume,
     .end = relay_end,
 };
 

@@ -51,14 +51,17 @@ struct relay {
     struct gather gather;  /* a command's item there is its answer */
     struct list_node link; /* reach.spare_relays */
     struct route *route;
-    struct route *recall;  /* the questions that `route` waits for (route/recall.h), or NULL */
-    struct txn *txn;       /* NULL: there is none */
-    unsigned scripts;      /* among the route's items; then all are of one partition */
-    uint32_t flags;        /* of all its commands on data together */
-    struct buffer answers; /* struct relay_answer */
-    struct buffer orders;  /* u16 */
-    uint64_t begin_us;     /* it was sent on */
-    bool numbered;         /* it has a REQ, or was rerouted and may have a repeated try */
+    struct route *recall;    /* the questions that `route` waits for (route/recall.h), or NULL */
+    struct txn *txn;         /* NULL: there is none */
+    unsigned scripts;        /* among the route's items; then all are of one partition */
+    uint32_t flags;          /* of all its commands on data together */
+    struct buffer answers;   /* struct relay_answer */
+    struct buffer orders;    /* u16 */
+    uint64_t expected_bytes; /* of its replies, by the recent ones of its commands */
+    unsigned needed;         /* while the route is paused: the items up to the next reply's last */
+    uint64_t begin_us;       /* it was sent on */
+    bool paused;             /* its route has */
+    bool numbered;           /* it has a REQ, or was rerouted and may have a repeated try */
 };
 
 void relay_head(const struct session *s, const struct call *c, struct machine_head *ret_head);
@@ -82,8 +85,16 @@ enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay 
                                 struct buffer *bytes);
 struct relay *relay_get(struct session *s);
 bool relay_send(struct gather *g); /* for gather.h */
+void relay_resume(struct gather *g);
 /* The reply of one command: what gather.h calls. */
 bool relay_reply(struct gather *g, const struct gather_command *command);
+static inline void relay_replied(struct session *s, const struct command *command, uint64_t bytes)
+{
+    command_stats_replied(&s->front->stats[command->id], bytes);
+    s->budget.was_short = bytes <= s->front->node->large.budget.small_bytes;
+    if (unlikely(!s->budget.was_short))
+        session_budget_count(s);
+}
 void relay_timed(struct relay *y, uint64_t took_us);
 void relay_failed(struct relay *y, const struct gather_command *command, struct slice error);
 /* Takes one reply off *bytes: a bulk string, a null or an integer. */

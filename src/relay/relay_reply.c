@@ -247,6 +247,13 @@ bool relay_reply(struct gather *g, const struct gather_command *command)
     struct front *f = g->front;
     struct shard_metrics *metrics = &f->node->metrics[s->shard->id];
     const struct relay_answer *answer = (struct relay_answer *)y->answers.data + command->item;
+    struct command_stats *stats = &f->stats[command->command->id];
+    if (unlikely(y->paused) && !route_has_ended(y->route, answer->item, answer->items)) {
+        uint64_t dropped = route_release(y->route, answer->item);
+        g->wanted_bytes = dropped > stats->reply_bytes ? dropped : stats->reply_bytes + 1;
+        y->needed = answer->item + answer->items;
+        return false;
+    }
     if (unlikely(s->versions_absent > 0))
         look_watched(y, answer);
     struct reply_mark mark = reply_mark(&s->reply);
@@ -254,7 +261,7 @@ bool relay_reply(struct gather *g, const struct gather_command *command)
     if (unlikely(answer->merge == RELAY_TXN) && (command->command->flags & CMD_SCRIPT) &&
         (s->batch_at < s->batch_len || !resp_idle(&s->resp))) /* the next request has waited */
         s->script_txn_reply_end = s->reply.written;
-    struct command_stats *stats = &f->stats[command->command->id];
+    relay_replied(s, command->command, s->reply.written - mark.written);
     stats->calls++;
     stats->failed += failed;
     metrics_add(&metrics->error_replies, failed);

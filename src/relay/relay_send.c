@@ -57,6 +57,13 @@ static struct route *first_route(struct relay *y)
     return y->route;
 }
 
+static bool go(struct relay *y, struct route *r)
+{
+    if (likely(r == y->route))
+        route_may_pause(r, y->gather.session->budget.overdraws);
+    return route_go(r, on_done, y);
+}
+
 /* What was sent last is over. Returns the route that has to follow it, or NULL. */
 static struct route *next_route(struct relay *y)
 {
@@ -85,12 +92,14 @@ static struct route *next_route(struct relay *y)
     return first_route(y);
 }
 
+/* Whether there are replies to be taken: all, or those before the route paused. */
 static bool is_answered(struct relay *y)
 {
-    for (struct route *r; (r = next_route(y)) != NULL;)
-        if (!route_go(r, on_done, y))
+    for (struct route *r; !(y->paused = route_is_paused(y->route)) && (r = next_route(y)) != NULL;)
+        if (!go(y, r))
             return false;
-    answered(y);
+    if (likely(!y->paused))
+        answered(y);
     return true;
 }
 
@@ -105,10 +114,20 @@ bool relay_send(struct gather *g)
 {
     struct relay *y = container_of(g, struct relay, gather);
     y->begin_us = front_now_us(g->front);
+    if (unlikely(y->expected_bytes > g->front->node->large.budget.small_bytes))
+        session_budget_reserve(g->session, y->expected_bytes);
     if (unlikely(y->flags & CMD_PUSH))
         relay_mark_pushes(y);
     if (unlikely(g->session->unconfirmed_us != 0) && y->txn == NULL)
         route_hurries(y->route, unconfirmed_take_due_us(g->session));
-    bool over = y->txn != NULL ? txn_go(y->txn, on_done, y) : route_go(first_route(y), on_done, y);
+    bool over = y->txn != NULL ? txn_go(y->txn, on_done, y) : go(y, first_route(y));
     return over && is_answered(y);
+}
+
+void relay_resume(struct gather *g)
+{
+    struct relay *y = container_of(g, struct relay, gather);
+    route_may_pause(y->route, g->session->budget.overdraws);
+    if (route_resume(y->route, y->needed))
+        on_done(y);
 }

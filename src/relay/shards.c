@@ -9,7 +9,8 @@
  *
  * What is under way is bounded, as output is: a part whose replies have come to front.part_bytes
  * comes back with some of its commands not run. The session gets the replies up to the first one
- * that is missing; once most of them were sent, the part goes on.
+ * that is missing; once most of them were sent, the part goes on. It also comes back if the node's
+ * budget has no room for a long reply, and goes on when its session has waited for that.
  *
  * A part comes back when its replies may be shown: when the turn they depend on is committed at the
  * shard that ran it. When the client goes away meanwhile the parts still run, and the last one that
@@ -57,6 +58,9 @@ struct part { /* commands for one shard */
     struct buffer bytes;
     struct reply reply;
     uint64_t reply_bytes_max; /* with so many it comes back */
+    uint64_t counted_bytes;   /* in the node's budget */
+    uint64_t wanted_bytes;    /* its next command waits for so much of that; 0: it does not */
+    bool overdraws;           /* its session did when it was sent */
     uint64_t gate;            /* turn of the shard that runs it */
     uint64_t due_us;
     unsigned ran, taken; /* items; taken: their replies */
@@ -153,8 +157,15 @@ static struct part *part_new(struct front *f)
     return list_entry(spare, struct part, link);
 }
 
+static void part_count(struct part *part, struct front *f)
+{
+    budget_count(&f->node->large.budget, BUDGET_HELD, &part->counted_bytes,
+                 reply_pending(&part->reply));
+}
+
 static void part_end(struct part *part, struct front *f)
 {
+    budget_count(&f->node->large.budget, BUDGET_HELD, &part->counted_bytes, 0);
     cold_keys_clear(&part->cold);
     uint64_t bytes = part->items.cap + part->args.cap + part->bytes.cap + part->reply.memory_bytes;
     if (f->spare_part_count == SPARE_PARTS_MAX || bytes > SPARE_PART_BYTES ||
@@ -351,7 +362,19 @@ static bool messages_wait(struct part *part, const struct call *c)
     return true;
 }
 
-enum item_result { ITEM_DONE, ITEM_AGAIN, ITEM_WAITS };
+/* dispatch_call() while the budget is tight. false: the part waits, or has to go back. */
+static bool call_within_budget(struct part *part, struct call *c)
+{
+    if (session_budget_awaits_cache(c, part->fetch_rounds > 0)) {
+        part_wait(part, c->front, BUDGET_POLL_US);
+        return false;
+    }
+    part->wanted_bytes =
+        session_budget_call(c, part->overdraws || !budget_is_full(&c->node->large.budget));
+    return part->wanted_bytes == 0;
+}
+
+enum item_result { ITEM_DONE, ITEM_AGAIN, ITEM_WAITS, ITEM_LACKS_ROOM };
 
 static void fetch_ahead(struct part *part, struct front *f)
 {
@@ -464,10 +487,13 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
     } else if (unlikely(messages_wait(part, &c) || script_waits(part, &c))) {
         wait = true;
     } else if (!(c.command->flags & CMD_WRITE) || may_write(part, &c, &wait)) {
-        dispatch_call(&c);
+        if (likely(!budget_is_tight(&f->node->large.budget)))
+            dispatch_call(&c);
+        else
+            wait = !call_within_budget(part, &c);
     }
     if (wait)
-        return ITEM_WAITS;
+        return part->wanted_bytes != 0 ? ITEM_LACKS_ROOM : ITEM_WAITS;
     if (c.status == ST_COLD || c.status == ST_AGAIN)
         reply_truncate(&part->reply, mark);
     if (unlikely(c.status == ST_AGAIN))
@@ -489,6 +515,10 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
     if (c.gate > part->gate)
         part->gate = c.gate;
     struct command_stats *stats = &f->stats[c.command->id];
+    if (unlikely(reply_pending(&part->reply) > f->node->large.budget.small_bytes)) {
+        command_stats_replied(stats, part->reply.written - mark.written);
+        part_count(part, f);
+    }
     stats->calls++;
     stats->failed += c.errors > 0;
     metrics_add(&f->node->metrics[f->shard->id].commands_processed, 1);
@@ -503,7 +533,7 @@ static void part_run(struct part *part, struct front *f)
     enum item_result result = ITEM_DONE;
     f->timing.peer = part->of->peer;
     shard_defer_begin(f->shard);
-    while (part->ran < item_count(part) && result != ITEM_WAITS && part_has_room(part)) {
+    while (part->ran < item_count(part) && result < ITEM_WAITS && part_has_room(part)) {
         result = item_run(part, &items[part->ran], f);
         part->ran += result == ITEM_DONE;
     }
@@ -585,6 +615,8 @@ static void args_settle(struct part *part)
 static void part_send(struct part *part, struct front *f)
 {
     part->of->left++;
+    part->wanted_bytes = 0;
+    part->overdraws = part->of->gather.session->budget.overdraws;
     part->task.run = part_arrived;
     if (part_post(part, f))
         return;
@@ -618,13 +650,17 @@ static void move_error(struct session *s, struct part *part, const struct item *
 static bool shards_reply(struct gather *g, const struct gather_command *command)
 {
     struct part *part = container_of(g, struct shards, gather)->parts[command->item];
-    if (part->taken == part->ran)
+    if (part->taken == part->ran) {
+        g->wanted_bytes = part->wanted_bytes;
         return false;
+    }
     const struct item *item = (const struct item *)part->items.data + part->taken++;
     if (unlikely(item->failed))
         move_error(g->session, part, item);
     else
         reply_move(&g->session->reply, &part->reply, item->reply_end);
+    if (unlikely(part->counted_bytes != 0))
+        part_count(part, g->front);
     return true;
 }
 

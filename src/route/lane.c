@@ -656,7 +656,7 @@ bool lane_may_run(const struct serve_item *i, const struct lane_request *q)
 {
     const struct serve_batch *b = i->batch;
     const struct front *f = b->front;
-    return front_now_us(f) < lane_due_us(i) && b->results.len <= SERVE_RESULT_BYTES_MAX &&
+    return front_now_us(f) < lane_due_us(i) && !serve_has_share(b) &&
            f->reach->spaces.keyspace[q->db] == q->keyspace && f->users_epoch >= q->users_epoch &&
            (q->libraries_epoch == 0 || functions_epoch(f) >= q->libraries_epoch);
 }

@@ -132,7 +132,7 @@ struct reach {
     uint64_t rpc_last;
     uint64_t rpc_twice;        /* ids up to this one may be another life's too; 0: none */
     unsigned unsent;           /* of them, answered, but there is no link for that */
-    bool answered_large;       /* until then, reads do not check their link for room */
+    bool answered_long;        /* until then, reads do not check their link for room */
     uint64_t large_strings[8]; /* hashes of keys that were lately extended (relay/relay.c) */
     unsigned answering;        /* struct incoming */
     unsigned queued;           /* of them, whose askers hear now and then that they wait */

@@ -50,6 +50,7 @@ void route_destroy(struct route *r)
 {
     struct reach *reach = r->reach;
     list_remove(&r->link);
+    budget_count(&reach->front->node->large.budget, BUDGET_HELD, &r->counted_bytes, 0);
     for (struct route_after *a; (a = r->afters) != NULL; free(a))
         r->afters = a->next;
     if (reach->spare_routes_count == REACH_SPARES_MAX) {

@@ -68,6 +68,17 @@ void route_set_writer(struct route *r, uint64_t writer);
 void route_hurries(struct route *r, uint64_t due_us);
 /* Sends the items. Returns true if all have ended already; otherwise calls `done` later. */
 bool route_go(struct route *r, void (*done)(void *owner), void *owner);
+
+/* Lets the route be over before all items have ended: when results have come that should be handed
+ * over first, or when the node's budget had no room for a read's result. `overdraws`: it has. */
+void route_may_pause(struct route *r, bool overdraws);
+bool route_is_paused(const struct route *r);
+bool route_has_ended(const struct route *r, unsigned item, unsigned count);
+/* Frees the results of a paused route's first items. Returns the size of those that it dropped. */
+uint64_t route_release(struct route *r, unsigned taken);
+/* Like route_go(), with a new deadline. Short of memory, it sends only the first `needed` items. */
+bool route_resume(struct route *r, unsigned needed);
+
 enum route_outcome route_outcome(const struct route *r, unsigned item);
 struct slice route_result(const struct route *r, unsigned item);
 struct slice route_command(const struct route *r, unsigned item);

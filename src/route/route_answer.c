@@ -112,11 +112,17 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
     if (i->part != part)
         return; /* this attempt was abandoned */
     uint64_t asked = part->rpc != NULL ? part->node : r->reach->self;
+    const struct budget *budget = &r->reach->front->node->large.budget;
+    part->result_bytes += result.len;
+    if (unlikely(outcome == SERVE_BUSY || part->drops || budget_is_tight(budget)) &&
+        route_defers(r, part, i, outcome, result.len))
+        return;
     switch (outcome) {
     case SERVE_DONE:
         if (!part->pass)
             reach_learn(r->reach->front, i->request.partition, asked);
         route_item_done(r, i, asked, result);
+        route_count_memory(r);
         return;
     case SERVE_MOVED:
         item_moved(r, i, asked, leader);
@@ -205,7 +211,7 @@ static void give_up(struct route *r, uint64_t now_us)
     push_order_give_up(r);
     for (unsigned n = 0; n < route_item_count(r); n++) {
         struct route_item *i = route_item_of(r, n);
-        if (word_comes(r, i, now_us) || is_excused(r, i))
+        if (i->deferred || word_comes(r, i, now_us) || is_excused(r, i))
             continue;
         if (i->state == ITEM_SENT && i->request.write)
             route_item_end(r, i, ROUTE_UNCERTAIN);
@@ -240,7 +246,7 @@ void route_tick(struct reach *reach, uint64_t now_us)
     for (struct list_node *node; (node = list_pop_front(&all)) != NULL;) {
         list_push_back(&reach->routes, node);
         struct route *r = list_entry(node, struct route, link);
-        if (!r->gone && r->left > 0)
+        if (!r->gone && !r->over && r->left > 0)
             tick(r, now_us);
     }
 }

@@ -42,6 +42,7 @@ struct route_item {
     bool barrier;      /* it keeps its order with the items of all partitions (reroute.h) */
     bool held;         /* it has waited because of a barrier */
     bool recalls;      /* the former home is asked about it first (recall.h) */
+    bool deferred;     /* it waits for route_resume(), and does not time out */
     bool ended_before; /* it ended before the route was sent, so it overtook no item */
     uint8_t state;
 };
@@ -52,6 +53,8 @@ struct route_part { /* the items in flight to one node or local shard */
     uint64_t node;  /* the target node */
     unsigned shard; /* the target shard, if the node is this one */
     bool pass;
+    bool drops;            /* a result of it was dropped (route_pause.c) */
+    uint64_t result_bytes; /* of its answers so far */
     struct rpc *rpc;
     struct rpc_owner owner;
     struct serve_batch batch;
@@ -70,13 +73,18 @@ struct route {
     struct route_after *afters; /* other shards may read these until all parts return */
     void (*done)(void *owner);
     void *owner;
-    uint64_t due_us;                 /* the deadline */
-    uint64_t last_us;                /* the extended deadline, for targets that are responsive */
-    uint64_t hurry_us;               /* set by route_hurries(), or 0 */
-    uint64_t writer;                 /* set by route_set_writer(), or 0 */
-    unsigned left;                   /* items that have not ended; valid from route_go() on */
+    uint64_t due_us;           /* the deadline */
+    uint64_t last_us;          /* the extended deadline, for targets that are responsive */
+    uint64_t hurry_us;         /* set by route_hurries(), or 0 */
+    uint64_t writer;           /* set by route_set_writer(), or 0 */
+    uint64_t counted_bytes;    /* in the node's budget */
+    uint64_t dropped_bytes;    /* of results, since it was last resumed */
+    unsigned held_back;        /* so many last items are not sent before the next pause */
+    bool may_pause, overdraws; /* route_may_pause() */
+    bool pausing;              /* it sends nothing more, and pauses once nothing is in flight */
+    unsigned left;             /* items that have not ended; valid from route_go() on */
     bool apart, raw, stepping, gone; /* gone: freed, but other shards still have parts */
-    bool over;                       /* all items have ended, and the owner was notified */
+    bool over;                       /* it has ended or paused, and the owner was notified */
     bool repeats;                    /* its writes may be applied twice */
     bool impatient;                  /* see route_impatient() */
     bool named;                      /* some items name the node that they are for */
@@ -107,8 +115,16 @@ static inline void route_item_end(struct route *r, struct route_item *i, enum ro
     r->left--;
 }
 
+static inline void route_count_memory(struct route *r)
+{
+    budget_count(&r->reach->front->node->large.budget, BUDGET_HELD, &r->counted_bytes,
+                 r->bytes.len + r->results.len);
+}
+
 static inline void route_part_free(struct route_part *part)
 {
+    budget_count(&part->route->reach->front->node->large.budget, BUDGET_SERVED,
+                 &part->batch.counted_bytes, 0);
     list_remove(&part->link);
     buffer_free(&part->batch.results);
     if (part->items != part->few)
@@ -123,8 +139,14 @@ const struct shown *route_after_keep(struct route *r, const struct shown *shown)
 
 /* route_send.c: sends the waiting items, and notifies the owner once all have ended. */
 void route_step_over(struct route *r);
+bool route_begin(struct route *r);   /* the same without notifying; true: it is over */
 void route_set_due(struct route *r); /* restarts the timeout */
 void route_item_refuse(struct route *r, struct route_item *i, const char *reply);
+
+/* route_pause.c: whether the item waits to be sent again, instead of taking this answer. */
+bool route_defers(struct route *r, struct route_part *part, struct route_item *i,
+                  enum serve_outcome outcome, size_t bytes);
+bool route_pauses(struct route *r); /* call only if it is pausing, or holds items back */
 
 /* route_answer.c: handles the answer to the nth item of a part. */
 void route_item_back(struct route *r, struct route_part *part, unsigned n,

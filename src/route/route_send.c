@@ -1,5 +1,6 @@
 /* Sends the requests of a route in rounds: finds the target of each one that waits, keeps the order
  * within a partition, and makes one part for each shard or node. route.c has the rules. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -29,6 +30,21 @@ void route_item_refuse(struct route *r, struct route_item *i, const char *reply)
     i->request.result_len = strlen(reply);
     buffer_append(&r->results, reply, i->request.result_len);
     route_item_end(r, i, ROUTE_REFUSED);
+}
+
+/* Whether the item was refused, because the results that can't be handed over are too long. */
+static bool results_refuse(struct route *r, struct route_item *i)
+{
+    char text[sizeof(LARGE_REPLY_TEXT) + 16];
+    uint64_t most = r->may_pause ? large_reply_bytes_max(r->reach->front->node, true) : UINT64_MAX;
+    if (!i->request.write && r->results.len > most && most < RESULT_BYTES_MAX) {
+        snprintf(text, sizeof(text), "-" LARGE_REPLY_TEXT "\r\n", (unsigned)(most >> 20));
+        route_item_refuse(r, i, text);
+    } else if (r->results.len > RESULT_BYTES_MAX &&
+               (!i->request.write || (r->queues && !i->unsure))) {
+        route_item_refuse(r, i, too_many_results);
+    }
+    return i->state == ITEM_ENDED;
 }
 
 /* Returns the node to send the item to, or 0 if there is none yet. */
@@ -217,7 +233,7 @@ static void part_take(struct route_part *part, unsigned at)
     struct route_item *i = route_item_of(r, at);
     i->state = ITEM_SENT;
     i->part = part;
-    i->gathered = false;
+    i->gathered = i->deferred = false;
     part->pass |= i->pass;
     if (part->node == r->reach->self)
         part->serve[part->count].request = i->request;
@@ -243,6 +259,7 @@ static bool part_send(struct route_part *part)
         part->batch.items = part->serve;
         part->batch.count = part->count;
         part->batch.apart = r->apart;
+        part->batch.counts = true;
         part->batch.writer = r->writer;
         if (!serve_send(&part->batch, f))
             return false;
@@ -319,17 +336,15 @@ static void name_after(struct route *r, struct route_item *i, uint64_t to)
 static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
 {
     uint64_t now_us = front_now_us(r->reach->front);
-    unsigned count = 0, all = route_item_count(r);
+    unsigned count = 0, all = route_item_count(r) - r->held_back;
     for (unsigned n = 0; n < all; n++) {
         struct route_item *i = route_item_of(r, n);
         if (i->state != ITEM_WAITS || i->due_us > now_us)
             continue;
         if (r->reorder && !has_turn(r, n))
             continue;
-        if (r->results.len > RESULT_BYTES_MAX && (!i->request.write || (r->queues && !i->unsure))) {
-            route_item_refuse(r, i, too_many_results);
+        if (unlikely(r->counted_bytes != 0) && results_refuse(r, i))
             continue;
-        }
         if (unlikely(i->tries >= ROUTE_AT_ONCE) && i->request.kind != SERVE_LOCAL &&
             route_lost(r->reach, i->request.partition)) {
             route_item_end(r, i, ROUTE_UNREACHED); /* the live replicas were all asked */
@@ -357,7 +372,7 @@ static unsigned gather(struct route *r, unsigned *round, uint64_t *targets)
     return count;
 }
 
-/* Sends rounds until it has to wait. Returns true if all items have ended. */
+/* Sends rounds until it has to wait. Returns true if all items have ended, or it pauses. */
 static bool step(struct route *r)
 {
     r->stepping = true;
@@ -367,14 +382,16 @@ static bool step(struct route *r)
     MEM_AUTO void *more = all > FEW ? mem_alloc(all * (sizeof(uint64_t) + sizeof(unsigned))) : NULL;
     uint64_t *targets = more != NULL ? more : few_targets;
     unsigned *round = more != NULL ? (unsigned *)(targets + all) : few_round;
-    while (r->left > 0 && (count = gather(r, round, targets)) > 0) {
+    if (unlikely(r->rehomed))
+        route_pauses(r);
+    while (r->left > 0 && !r->pausing && (count = gather(r, round, targets)) > 0) {
         bool back = send_round(r, round, targets, count);
         r->reorder = true;
         if (!back)
             break;
     }
     r->stepping = false;
-    return r->left == 0;
+    return r->left == 0 || (unlikely(r->pausing || r->held_back > 0) && route_pauses(r));
 }
 
 void route_set_due(struct route *r)
@@ -383,6 +400,15 @@ void route_set_due(struct route *r)
     if (unlikely(r->hurry_us != 0) && r->hurry_us < r->due_us)
         r->due_us = r->hurry_us;
     r->last_us = r->due_us + (r->queues ? ROUTE_QUEUE_US : WORD_US);
+}
+
+bool route_begin(struct route *r)
+{
+    r->over = false;
+    r->over = step(r);
+    if (!r->over)
+        enlist(r);
+    return r->over;
 }
 
 bool route_go(struct route *r, void (*done)(void *owner), void *owner)
@@ -398,9 +424,6 @@ bool route_go(struct route *r, void (*done)(void *owner), void *owner)
         i->request.command.data = r->bytes.data + i->at;
         i->request.index_due_us = r->due_us - REACH_LAG_US;
     }
-    r->over = step(r);
-    if (r->over)
-        return true;
-    enlist(r);
-    return false;
+    route_count_memory(r);
+    return route_begin(r);
 }

@@ -50,6 +50,7 @@ struct incoming {
     bool unsent;
     struct route *passed; /* the forwarding route; NULL if served locally */
     uint8_t *body;
+    uint64_t counted_bytes;    /* of that, in the node's budget */
     struct shown *after;       /* each item's request.after; NULL if no item has one */
     struct serve_item **order; /* pointers to the parts' items, in request order */
     struct incoming_part *parts[NODE_SHARDS_MAX];
@@ -105,6 +106,8 @@ static void answer_send(struct front *f, uint64_t to, unsigned shard, uint64_t i
 
 static void incoming_free(struct incoming *in)
 {
+    struct budget *budget = &in->front->node->large.budget;
+    budget_count(budget, BUDGET_HELD, &in->counted_bytes, 0);
     list_remove(&in->link);
     in->front->reach->queued -= in->told_us != 0;
     route_free(in->passed);
@@ -112,6 +115,7 @@ static void incoming_free(struct incoming *in)
         struct incoming_part *part = in->parts[i];
         if (part == NULL)
             continue;
+        budget_count(budget, BUDGET_SERVED, &part->batch.counted_bytes, 0);
         buffer_free(&part->batch.results);
         free(part->items);
         free(part);
@@ -178,7 +182,6 @@ static bool answer_large(struct incoming *in)
 {
     struct front *f = in->front;
     struct large_slot *slot = &f->node->large.answer;
-    f->reach->answered_large = true;
     if (groups_link_is_full(f->node->groups[f->shard->id], in->from) ||
         !large_slot_take(slot, 0, front_now_us(f)))
         return false;
@@ -196,6 +199,7 @@ static bool answer_try(struct incoming *in)
     size_t bytes = 0;
     for (unsigned i = 0; i < in->count; i++)
         bytes += in->order[i]->request.result_len;
+    in->front->reach->answered_long |= bytes > in->front->node->large.budget.small_bytes;
     if (unlikely(bytes > in->front->node->large.above_bytes))
         return answer_large(in);
     answer_items(in);
@@ -252,9 +256,18 @@ void rpc_serve_tick(struct reach *r)
     }
 }
 
+/* The other parts must not wait for the memory of this one's results. */
+static void hurry_others(struct incoming *in, const struct serve_batch *done)
+{
+    for (unsigned i = 0; unlikely(done->counted_bytes != 0) && i < in->front->node->shards; i++)
+        if (in->parts[i] != NULL)
+            __atomic_store_n(&in->parts[i]->batch.delays_results, true, __ATOMIC_RELAXED);
+}
+
 static void part_done(struct serve_batch *b)
 {
     struct incoming *in = container_of(b, struct incoming_part, batch)->of;
+    hurry_others(in, b);
     if (--in->left == 0)
         incoming_answer(in);
 }
@@ -292,6 +305,7 @@ static bool incoming_items(struct incoming *in, struct slice body)
         return false;
     uint64_t writer = at.len != 0 ? bytes_get_u64(at.data) : 0;
     in->body = mem_dup(body.data, body.len);
+    budget_count(&in->front->node->large.budget, BUDGET_HELD, &in->counted_bytes, body.len);
     in->order = mem_zalloc(in->count * sizeof(*in->order));
     const uint8_t *bytes = in->body;
     for (unsigned i = 0; i < in->count; i++) {
@@ -307,6 +321,7 @@ static bool incoming_items(struct incoming *in, struct slice body)
             part->batch.shard = shard;
             part->batch.asker = in->from;
             part->batch.writer = writer;
+            part->batch.counts = true;
             part->batch.items = part->items;
             part->batch.done = part_done;
         }
@@ -408,8 +423,10 @@ static void incoming_begin(struct incoming *in)
     for (unsigned i = 0; i < count; i++) {
         parts[i]->batch.due_us = in->deadline.due_us;
         parts[i]->batch.last_us = in->deadline.last_us;
-        if (serve_send(&parts[i]->batch, in->front))
+        if (serve_send(&parts[i]->batch, in->front)) {
+            hurry_others(in, &parts[i]->batch);
             in->left--;
+        }
     }
     if (--in->left == 0)
         incoming_answer(in);

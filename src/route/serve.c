@@ -45,6 +45,9 @@ void serve_end(struct serve_item *i, enum serve_outcome outcome)
     i->state = ITEM_ENDED;
     i->request.outcome = (uint8_t)outcome;
     i->batch->left--;
+    if (i->batch->counts)
+        budget_count(&i->batch->front->node->large.budget, BUDGET_SERVED, &i->batch->counted_bytes,
+                     i->batch->results.len);
 }
 
 void serve_answer(struct serve_item *i, enum machine_outcome outcome, struct slice rest)
@@ -572,17 +575,6 @@ bool serve_rests(struct serve_item *i, const struct group *g)
     return true;
 }
 
-/* Whether a read waits, because its result would only queue for the link to its sender. */
-static bool item_awaits_link(struct serve_item *i)
-{
-    const struct front *f = i->batch->front;
-    if (likely(!f->reach->answered_large) || i->batch->asker == 0 || i->request.write ||
-        !groups_link_is_full(f->node->groups[f->shard->id], i->batch->asker))
-        return false;
-    serve_block(i, &nobody); /* the next tick checks again */
-    return true;
-}
-
 enum machine_outcome serve_run_read(struct serve_item *i, struct group *g, bool local)
 {
     struct front *f = i->batch->front;
@@ -601,7 +593,7 @@ enum machine_outcome serve_run_read(struct serve_item *i, struct group *g, bool 
 /* The rows may be looked at in this turn. */
 static void item_look(struct serve_item *i, struct group *g)
 {
-    if (serve_scan(i, g) || serve_rests(i, g) || item_awaits_link(i))
+    if (serve_lacks_room(i) || serve_scan(i, g) || serve_rests(i, g))
         return;
     struct serve_batch *b = i->batch;
     size_t at = b->results.len;
@@ -638,6 +630,8 @@ static void item_look(struct serve_item *i, struct group *g)
         return;
     }
     if (outcome != MACHINE_COLD) {
+        if (serve_drops_result(i, at))
+            return;
         i->request.result_at = at;
         i->request.result_len = b->results.len - at;
         serve_end(i, SERVE_DONE);
@@ -710,8 +704,6 @@ void serve_plain(struct serve_item *i, struct group *g)
 {
     if (i->request.write)
         item_write(i, g);
-    else if (i->batch->results.len > SERVE_RESULT_BYTES_MAX)
-        serve_end(i, SERVE_BUSY);
     else
         item_read(i, g);
 }
@@ -740,7 +732,7 @@ void serve_begin(struct serve_item *i)
     if (unlikely(serve_backup(i)))
         return;
     if (serve_is_quorum(i)) {
-        if (!serve_backup_parks(i) && !serve_whole(i) && !item_awaits_link(i))
+        if (!serve_backup_parks(i) && !serve_whole(i) && (i->request.write || !serve_lacks_room(i)))
             serve_quorum(i);
         return;
     }

@@ -37,9 +37,6 @@ struct item_heard;
 struct item_wait;
 struct serve_batch;
 
-/* Results of one batch beyond this: what is not begun yet is SERVE_BUSY. */
-#define SERVE_RESULT_BYTES_MAX (16u << 20)
-
 struct serve_item {
     struct route_request request; /* its result is in the batch's results */
 
@@ -65,6 +62,7 @@ struct serve_item {
     bool frees, tells, tries_locks; /* of a transaction's step: it unlocks, answers records ... */
     bool scans;                     /* it is counted in reach_part.scans */
     bool drained; /* it seemed too heavy, and has waited for the entries before it */
+    bool is_long; /* its result was, and found no room (serve_room.c) */
     struct group_proposal proposal;
     struct group_read read;
 };
@@ -79,6 +77,9 @@ struct serve_batch {
     uint64_t asker;   /* the node that gets the results; 0: this one */
     uint64_t writer;  /* route_set_writer() */
     struct buffer results;
+    bool counts;            /* the results count as BUDGET_SERVED, until the sender... */
+    uint64_t counted_bytes; /* ... counts this back to 0 */
+    bool delays_results;    /* those of another batch leave only with it. Relaxed atomic */
     void (*done)(struct serve_batch *b); /* on the shard that sent it; never in serve_send() */
     /* serve_batch.c's */
     struct env_task task;

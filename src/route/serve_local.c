@@ -86,7 +86,7 @@ void serve_local(struct serve_item *i, struct group *g)
         item_behind(i);
         return;
     }
-    if (item_awaits_pages(i, g) || serve_rests(i, g))
+    if (item_awaits_pages(i, g) || serve_rests(i, g) || serve_lacks_room(i))
         return;
     uint64_t behind_us = UINT64_MAX;
     size_t at = b->results.len;

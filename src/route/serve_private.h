@@ -3,6 +3,7 @@
  *   serve_batch.c  batches: there and back, their items in order
  *   serve.c        an item: writes, reads of keys, locks in the way
  *   serve_weight.c writes that take more memory than their bytes
+ *   serve_room.c   reads that wait for memory
  *   serve_local.c  reads of a replica that need not lead
  *   serve_scan.c   reads of many rows
  *   serve_changes.c   reads of a history
@@ -87,6 +88,13 @@ void serve_advance(struct serve_batch *b);
 /* Has the rows that the item needs read from disk, and then begins it again. */
 void serve_fetch(struct serve_item *i, struct group *g);
 void serve_fetch_keys(struct serve_item *i, const struct cold_keys *keys); /* these rows */
+
+/* Whether the batch has so many results that it should go back. */
+bool serve_has_share(const struct serve_batch *b);
+/* Whether the read waits for memory, or has ended with SERVE_BUSY. */
+bool serve_lacks_room(struct serve_item *i);
+/* Whether the read's result, from `at` on, is dropped. Then it waits for memory. */
+bool serve_drops_result(struct serve_item *i, size_t at);
 
 /* Whether the read waits, because long runs have used up the shard's turn. */
 bool serve_rests(struct serve_item *i, const struct group *g);

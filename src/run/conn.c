@@ -354,12 +354,24 @@ static uint64_t bytes_taken(const struct conn *c)
     return session_output_sent(c->session) - (uint64_t)queued;
 }
 
+static void set_stalled(struct conn *c, bool stalled)
+{
+    if (stalled == c->stalled)
+        return;
+    c->stalled = stalled;
+    session_stalled(c->session, stalled);
+    if (stalled) { /* it may be sending a long pipeline, and the budget holds it back no longer */
+        c->room_made = true;
+        make_runnable(c);
+    }
+}
+
 /* Notes whether the client has taken nothing for STALL_US. */
 static void look_at_reading(struct conn *c)
 {
     if (c->output_bytes == 0 || !c->socket.sending) {
         c->taken_us = 0;
-        c->stalled = false;
+        set_stalled(c, false);
         return;
     }
     uint64_t taken = bytes_taken(c), now_us = loop_now(c->thread->loop).mono_us;
@@ -367,7 +379,7 @@ static void look_at_reading(struct conn *c)
         c->taken = taken;
         c->taken_us = now_us;
     }
-    c->stalled = now_us - c->taken_us >= STALL_US;
+    set_stalled(c, now_us - c->taken_us >= STALL_US);
 }
 
 /* Of the clients that have stopped reading, the one that wants most. No pause holds subscribers

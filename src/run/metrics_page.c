@@ -329,6 +329,21 @@ static void write_damaged_files(struct page *p)
     sample(p, __atomic_load_n(&p->server->shared.node->damaged_files, __ATOMIC_RELAXED), NULL);
 }
 
+static void write_request_memory(struct page *p)
+{
+    sample(p, budget_used(&p->server->shared.node->large.budget), NULL);
+}
+
+static void write_request_memory_limit(struct page *p)
+{
+    sample(p, budget_limit(&p->server->shared.node->large.budget), NULL);
+}
+
+static void write_request_memory_waits(struct page *p)
+{
+    sample(p, p->figures->node.metrics.request_memory_waits, NULL);
+}
+
 static void write_writes_refused(struct page *p)
 {
     sample(p, p->figures->node.metrics.writes_refused_diskfull, "reason=\"disk_full\"");

@@ -53,6 +53,7 @@ static void apply(struct server *server, const struct settings *s)
     if (s->maxmemory != 0 && (uint64_t)s->maxmemory < memory_bytes)
         memory_bytes = (uint64_t)s->maxmemory;
     __atomic_store_n(&server->shared.node->large.memory_bytes, memory_bytes, __ATOMIC_RELAXED);
+    budget_resize(&server->shared.node->large.budget, memory_bytes);
     for (unsigned i = 0; i < sizes.shards; i++) {
         struct shard_thread *t = server->shared.threads[i];
         engine_limit_loads(t->shard->engine, server->shared.threads[0]->shard->engine, load_bytes);

@@ -39,6 +39,8 @@ static const struct {
     {REFUSED_BULK, "string exceeds maximum allowed size (proto-max-bulk-len*"},
     {REFUSED_BULK, "Protocol error: invalid bulk length"},
     {REFUSED_QUERY, "Protocol error: the request is larger than *"},
+    {REFUSED_MEMORY, "a request of more than * does not fit in this node's memory*"},
+    {REFUSED_MEMORY, "The reply would be longer than * fits in this node's memory*"},
     {REFUSED_RATE, "a large request arrived at less than *"},
     {REFUSED_MESSAGE, "the message is longer than pubsub-peer-bytes*"},
     {REFUSED_SCRIPT_MEMORY, "The script was stopped, as it needed more memory *"},

@@ -28,7 +28,14 @@ struct command_stats {
     uint64_t calls, rejected, failed;
     uint64_t took_ns;            /* sum */
     struct histogram *spread_ns; /* NULL: never timed */
+    uint64_t reply_bytes;        /* a recent maximum, for the node's budget; 0: none was noted */
 };
+
+static inline void command_stats_replied(struct command_stats *stats, uint64_t bytes)
+{
+    uint64_t faded = stats->reply_bytes - stats->reply_bytes / 8;
+    stats->reply_bytes = bytes >= faded ? bytes + 1 : faded;
+}
 
 struct timing_item {
     const struct command *command;

@@ -1,0 +1,67 @@
+/* How sessions use the node's budget (node/budget.h).
+ *
+ * A session counts its incomplete request or MULTI with the copies to come, and its unsent replies.
+ * While the budget is full, it waits in its shard's queue:
+ *
+ *   a long request       before more of it is read
+ *   a read               if its reply turns out long. That is dropped, and the read runs again
+ *   any other command    if its recent replies on this shard were long
+ *   a gather             before it asks for its remaining replies (gather.h)
+ *
+ * The node's oldest waiter may overdraw, until its request is answered and the reply is sent. After
+ * a second the next one may too, unless a third of the machine's memory is in flight. So neither
+ * sessions that wait for each other's memory nor a slow client stop the rest.
+ *
+ * The replies of a subscriber, or of a client that has stopped reading, leave the budget.
+ * client-output-memory limits them. So a client may send a whole pipeline before it reads. */
+#pragma once
+
+#include <stdint.h>
+
+#include "base/list.h"
+#include "command/session.h"
+
+struct call;
+struct command;
+
+struct session_budget {
+    struct list_node link;           /* front->budget_waiters */
+    uint64_t held, reserved, unread; /* as counted */
+    uint64_t input_bytes;            /* of the current request, as admitted */
+    uint64_t arrived_bytes;          /* of the same, at the last look */
+    uint64_t wanted_bytes;           /* are reserved when its wait ends */
+    uint64_t since_us;               /* it began to wait, or to overdraw */
+    bool active;                     /* session_budget_step() has something to do */
+    bool granted;                    /* its wait has just ended */
+    bool overdraws;
+    bool stalled;   /* session_stalled() */
+    bool was_short; /* its last reply from a leader */
+};
+
+/* Call when replies were added or sent. */
+void session_budget_count(struct session *s);
+/* Call after the session's commands have run. Returns its new state. */
+enum session_state session_budget_step(struct session *s, enum session_state state);
+/* Call at least once a second. */
+void session_budget_tick(struct session *s, uint64_t now_us);
+void session_budget_end(struct session *s);
+
+/* Whether the session may take more than small_bytes now. */
+bool session_budget_admits(const struct session *s);
+/* Whether a session with unsent replies may add more. */
+bool session_budget_has_room(const struct session *s);
+/* Queues the session. Then a paused gather is resumed; otherwise the session is parked, and its
+ * command is executed again. */
+void session_budget_wait(struct session *s, uint64_t bytes);
+/* Counts a reply that is yet to come, until the session has it. */
+void session_budget_reserve(struct session *s, uint64_t bytes);
+/* Before a command whose reply comes later and may have `bytes`. true: the session is parked. */
+bool session_budget_delays(struct session *s, uint64_t bytes);
+/* From the front's timer: ends the waits for which there is room. */
+void session_budget_wake(struct front *f);
+
+/* dispatch_call() while the budget is tight. Unless `admitted`, a long reply is not made. Returns 0
+ * if the command ran, else an estimate of its reply. */
+uint64_t session_budget_call(struct call *c, bool admitted);
+/* Whether the command has to wait for the cache to evict. `fetched`: its rows have just come. */
+bool session_budget_awaits_cache(const struct call *c, bool fetched);

@@ -1,0 +1,69 @@
+#include "node/budget.h"
+
+#define MEMORY_PART     4
+#define TIGHT_PART      4
+#define SHARE_PART      32 /* of what is free */
+#define SHARE_BYTES_MAX (16u << 20)
+
+static uint64_t load(const uint64_t *bytes)
+{
+    return __atomic_load_n(bytes, __ATOMIC_RELAXED);
+}
+
+void budget_init(struct budget *b)
+{
+    *b = (struct budget){.small_bytes = BUDGET_SMALL_BYTES};
+    budget_resize(b, UINT64_MAX);
+}
+
+void budget_resize(struct budget *b, uint64_t memory_bytes)
+{
+    __atomic_store_n(&b->limit_bytes, memory_bytes / MEMORY_PART, __ATOMIC_RELAXED);
+    __atomic_store_n(&b->tight_bytes, memory_bytes / MEMORY_PART / TIGHT_PART, __ATOMIC_RELAXED);
+}
+
+void budget_add(struct budget *b, enum budget_use use, int64_t bytes)
+{
+    CHECK((int64_t)__atomic_add_fetch(&b->bytes[use], (uint64_t)bytes, __ATOMIC_RELAXED) >= 0);
+    __atomic_add_fetch(&b->sum_bytes, (uint64_t)bytes, __ATOMIC_RELAXED);
+}
+
+uint64_t budget_limit(const struct budget *b)
+{
+    return load(&b->limit_bytes);
+}
+
+uint64_t budget_used(const struct budget *b)
+{
+    return load(&b->bytes[BUDGET_HELD]) + load(&b->bytes[BUDGET_SERVED]) +
+           load(&b->bytes[BUDGET_LOADED]);
+}
+
+uint64_t budget_memory(const struct budget *b)
+{
+    return load(&b->bytes[BUDGET_HELD]) + load(&b->bytes[BUDGET_SERVED]) +
+           load(&b->bytes[BUDGET_UNREAD]);
+}
+
+bool budget_is_full(const struct budget *b)
+{
+    return budget_used(b) > budget_limit(b);
+}
+
+bool budget_is_promised(const struct budget *b)
+{
+    return budget_used(b) + load(&b->bytes[BUDGET_RESERVED]) > budget_limit(b);
+}
+
+bool budget_fills_quarter(const struct budget *b, enum budget_use use)
+{
+    return load(&b->bytes[use]) > load(&b->tight_bytes);
+}
+
+uint64_t budget_share(const struct budget *b)
+{
+    uint64_t used = budget_used(b), limit = budget_limit(b);
+    uint64_t share = used < limit ? (limit - used) / SHARE_PART : 0;
+    share = share < SHARE_BYTES_MAX ? share : SHARE_BYTES_MAX;
+    return share > b->small_bytes ? share : b->small_bytes;
+}

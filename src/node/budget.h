@@ -1,0 +1,71 @@
+/* The node's budget for requests and replies in flight: a quarter of its memory.
+ *
+ * Whoever holds more than small_bytes counts it here. So short requests touch no shared counter.
+ * The budget only counts. Those who take memory look at it first, and wait:
+ *
+ *   who                        waits while                         see
+ *   a long request or reply    the budget is full                  command/session_budget.h
+ *   a leader's long result     served results fill a quarter       route/serve_room.c
+ *   any command on keys        loaded rows fill a quarter          both
+ *
+ * Served results and loaded rows drain without any client, and one session may always overdraw.
+ * Raft and unlocking never wait. So nothing deadlocks.
+ *
+ * Any thread may call these functions. All fields are relaxed atomics. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/check.h"
+
+#define BUDGET_SMALL_BYTES (32u << 10)
+#define BUDGET_POLL_US     1000 /* a waiter looks again after this time */
+
+enum budget_use {
+    BUDGET_HELD,     /* requests, and replies on their way to clients */
+    BUDGET_SERVED,   /* results of batches that have not left their leader */
+    BUDGET_LOADED,   /* rows from disk that the cache has no room for, or has not judged yet */
+    BUDGET_RESERVED, /* expected replies; they only delay new requests */
+    BUDGET_UNREAD,   /* replies that only client-output-memory limits; they delay nobody */
+    BUDGET_USES,
+};
+
+struct budget {
+    uint64_t sum_bytes;   /* of all uses */
+    uint64_t tight_bytes; /* up to this sum, nobody waits */
+    uint64_t small_bytes; /* BUDGET_SMALL_BYTES; lower in simulations */
+    uint64_t limit_bytes;
+    uint64_t bytes[BUDGET_USES];
+};
+
+void budget_init(struct budget *b); /* without a limit */
+void budget_resize(struct budget *b, uint64_t memory_bytes);
+void budget_add(struct budget *b, enum budget_use use, int64_t bytes);
+
+/* Counts `bytes` in place of *counted, which starts as 0. Its owner ends with bytes == 0. */
+static inline void budget_count(struct budget *b, enum budget_use use, uint64_t *counted,
+                                uint64_t bytes)
+{
+    bytes = bytes > b->small_bytes ? bytes : 0;
+    if (likely(bytes == *counted))
+        return;
+    budget_add(b, use, (int64_t)(bytes - *counted));
+    *counted = bytes;
+}
+
+/* false implies that none of the next three functions returns true. */
+static inline bool budget_is_tight(const struct budget *b)
+{
+    return __atomic_load_n(&b->sum_bytes, __ATOMIC_RELAXED) >
+           __atomic_load_n(&b->tight_bytes, __ATOMIC_RELAXED);
+}
+bool budget_is_full(const struct budget *b);
+bool budget_is_promised(const struct budget *b); /* it is full once the reserved bytes come */
+bool budget_fills_quarter(const struct budget *b, enum budget_use use);
+
+uint64_t budget_limit(const struct budget *b);
+uint64_t budget_used(const struct budget *b);   /* held, served and loaded */
+uint64_t budget_memory(const struct budget *b); /* held, served and unread: the cache yields it */
+/* The results with which a batch goes back to its sender: less as the budget fills. */
+uint64_t budget_share(const struct budget *b);
