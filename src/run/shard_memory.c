@@ -99,7 +99,8 @@ void shard_memory_check(struct shard_thread *t)
     m->check_us = t->shard->now_us + CHECK_US;
     atomic_store_explicit(&m->clients_bytes, tracking_bytes(t->front) + eval_bytes(t->front),
                           memory_order_relaxed);
-    uint64_t bytes = metrics_read(&shared->node->kept_bytes) +
+    uint64_t bytes = budget_memory(&shared->node->large.budget) +
+                     metrics_read(&shared->node->kept_bytes) +
                      (uint64_t)atomic_load(&shared->clients) * CLIENT_BYTES;
     for (unsigned i = 0; i < shared->count; i++)
         bytes += atomic_load(&shared->threads[i]->memory.clients_bytes);

@@ -402,10 +402,16 @@ int shard_thread_create(struct shard_thread_shared *shared, unsigned id,
     return 0;
 }
 
+static void on_loads(void *budget, int64_t bytes)
+{
+    budget_add(budget, BUDGET_LOADED, bytes);
+}
+
 void shard_thread_attach(struct shard_thread *t, struct shard *shard, struct front *front)
 {
     t->shard = shard;
     t->front = front;
+    engine_watch_loads(shard->engine, on_loads, &shard->node->large.budget);
 }
 
 static void on_accepted(struct loop_listener *listener, int fd)

@@ -1,6 +1,7 @@
 /* Reads and writes of single keys, the state of partitions, and the engine's turn.
  * engine_private.h lists the other parts. */
 #include "base/status.h"
+#include "store/engine_limit.h"
 #include "store/engine_private.h"
 
 struct engine_partition *engine_partition(struct engine *e, uint16_t partition)
@@ -46,12 +47,28 @@ void engine_prefetch_record(struct engine *e, uint64_t hash)
     table_prefetch_record(e->table, hash);
 }
 
+void engine_watch_loads(struct engine *e, void (*changed)(void *ctx, int64_t bytes), void *ctx)
+{
+    e->loads = (struct engine_loads){.changed = changed, .ctx = ctx};
+}
+
+static void loads_set(struct engine_loads *l, uint64_t bytes)
+{
+    uint64_t told_bytes = bytes >> LOADS_STEP_BITS << LOADS_STEP_BITS;
+    if (told_bytes != l->told_bytes && l->changed != NULL)
+        l->changed(l->ctx, (int64_t)(told_bytes - l->told_bytes));
+    l->bytes = bytes;
+    l->told_bytes = told_bytes;
+}
+
 void engine_fill(struct engine *e, const struct key *key, const struct record *record)
 {
     if (record != NULL && record_is_header(record))
         hash_filter_add(&e->cold_keys, key->hash);
-    if (table_fill_read(e->table, key, record) && record != NULL)
-        engine_filled(e, key, record);
+    if (!table_fill_read(e->table, key, record) || record == NULL)
+        return;
+    engine_filled(e, key, record);
+    loads_set(&e->loads, e->loads.bytes + (record_is_header(record) ? 0 : record->value.len));
 }
 
 void engine_filled(struct engine *e, const struct key *key, const struct record *record)
@@ -268,6 +285,10 @@ bool engine_turn(struct engine *e, uint64_t lsn, uint64_t now_ms)
     bool more = table_step(e->table, ENGINE_STEP_ROWS);
     if (unlikely((e->loaded_bytes | e->taken_bytes) != 0))
         engine_loads_turn(e);
+    if (unlikely(e->loads.bytes != 0)) {
+        uint64_t excess = table_cache_excess(e->table);
+        loads_set(&e->loads, excess < e->loads.bytes ? excess : e->loads.bytes);
+    }
     engine_memory_ahead(e);
     engine_expire_turn(e);
     engine_drops_turn(e);

@@ -28,6 +28,9 @@ void engine_cache_lend(struct engine *e, uint64_t bytes);
  * further rows are ST_COLD until the caches have made room. Fetches wait likewise at a quarter of
  * it. The engine of the first shard keeps the count. Without this call there is no limit. */
 void engine_limit_loads(struct engine *e, struct engine *first, uint64_t bytes);
+/* changed() gets the growth of the rows that reads have loaded and that no turn has made room for
+ * yet. It is called on the engine's thread, in steps of 64 KiB or more. */
+void engine_watch_loads(struct engine *e, void (*changed)(void *ctx, int64_t bytes), void *ctx);
 /* The length of the longest value that was put since the last call. */
 uint64_t engine_take_longest(struct engine *e);
 

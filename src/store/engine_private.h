@@ -47,10 +47,11 @@
 #define ENGINE_COUNT_PAUSE_MS_MIN 10000
 #define ENGINE_COUNT_PAUSE_TIMES  20
 #define ENGINE_COUNT_NODES_MS     600000 /* added to that pause for tree nodes */
-#define ENGINE_FETCHES_MAX        128    /* reads handed over at once; others wait their turn */
-#define ENGINE_HEADER_FROM_BYTES  1024   /* a shorter string is cached whole for any read */
-#define ENGINE_OLD_BASES_MAX      65536  /* of all shards, between two freezes */
-#define ENGINE_FLUSH_WAIT_MS      60000  /* at most, for what was frozen for images only */
+#define LOADS_STEP_BITS           16
+#define ENGINE_FETCHES_MAX        128   /* reads handed over at once; others wait their turn */
+#define ENGINE_HEADER_FROM_BYTES  1024  /* a shorter string is cached whole for any read */
+#define ENGINE_OLD_BASES_MAX      65536 /* of all shards, between two freezes */
+#define ENGINE_FLUSH_WAIT_MS      60000 /* at most, for what was frozen for images only */
 #define ENGINE_RETRY_MS_MIN       100
 #define ENGINE_RETRY_MS_MAX       5000
 #define ENGINE_SCRATCH_BYTES      (1u << 20) /* a bigger buffer is not kept */
@@ -189,8 +190,15 @@ struct engine_limit {
     uint64_t unflushed_bytes;         /* at the last turn */
 };
 
+struct engine_loads { /* engine_watch_loads() */
+    void (*changed)(void *ctx, int64_t bytes);
+    void *ctx;
+    uint64_t bytes, told_bytes;
+};
+
 struct engine {
     struct engine_options options;
+    struct engine_loads loads;
     struct tier *tier;
     struct table *table;
     struct engine_part *parts; /* by partition; only the shard's are used */
