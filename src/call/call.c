@@ -9,6 +9,7 @@
 #include "call/host.h"
 #include "call/key_lists.h"
 #include "call/place.h"
+#include "call/refusal.h"
 #include "node/config.h"
 #include "store/cold_keys.h"
 #include "types/tree_rows.h"
@@ -222,22 +223,40 @@ int call_look(struct call *c, const struct key *key, struct record *ret_record)
 }
 
 /* ST_COLD, or it is here. */
-static int look(struct call *c, const struct key *key)
+static int look(struct call *c, const struct key *key, struct record *ret_record)
 {
-    struct record record;
     if (c->place != NULL)
-        return call_look(c, key, &record);
+        return call_look(c, key, ret_record);
     return engine_look(node_shard(c->node, node_shard_index(c->node, key->partition))->engine, key,
-                       &record);
+                       ret_record);
+}
+
+/* Refuses an MGET whose values can't fit in memory. An entry is applied whole, and so is an EXEC
+ * without a write buffer. */
+static bool values_refused(struct call *c, uint64_t bytes)
+{
+    uint64_t most = large_reply_bytes_max(c->node, c->place != NULL && c->place->spaces != NULL);
+    if (bytes <= most || c->command->does != DO_mget || c->key_count == 1 || call_in_entry(c) ||
+        (c->in_exec && c->place == NULL))
+        return false;
+    c->status = 0; /* its other keys are not fetched */
+    call_refuse(c, REFUSAL_REPLY_BYTES, LARGE_REPLY_TEXT, (unsigned)(most >> 20));
+    return true;
 }
 
 bool call_resident(struct call *c)
 {
     bool all = true;
+    uint64_t bytes = 0;
     for (int i = 0; i < c->key_count; i++) {
         const struct key key = call_key_needed(c, &c->keys[i].key);
-        if (unlikely(look(c, &key) == ST_COLD))
+        struct record record;
+        int st = look(c, &key, &record);
+        if (unlikely(st == ST_COLD))
             all = cold(c, &key) == 0;
+        else if (st == 0 && unlikely((bytes += record.value.len) >> 20 != 0) &&
+                 values_refused(c, bytes))
+            return false;
     }
     return all;
 }

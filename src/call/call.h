@@ -174,7 +174,7 @@ struct call_counts {
 struct call_counts call_counts(const struct call *c);
 void call_counts_undo(const struct call *c, struct call_counts before);
 /* Whether all of the command's keys are in memory: for one that looks at several before it replies.
- * false: the handler returns. */
+ * false: the handler returns; an MGET that can never fit is refused then. */
 bool call_resident(struct call *c);
 /* Also tombstones and expired records, uncounted. */
 int call_read_any(struct call *c, const struct key *key, struct record *ret_record);

@@ -276,13 +276,20 @@ static bool time_is_over(struct run *run)
            (in_cluster(c) && clock_us - run->begin_clock_us > call_stall_us_max(c));
 }
 
+static uint64_t reply_bytes_max(const struct call *c)
+{
+    uint64_t bytes = large_reply_bytes_max(c->node, in_cluster(c));
+    return bytes >> 20 < REPLY_MEBIBYTES_MAX ? bytes : (uint64_t)REPLY_MEBIBYTES_MAX << 20;
+}
+
 static bool reply_is_too_long(const struct run *run)
 {
     const struct call *c = run->call;
     /* Scripts and rehearsals reply into a queue that drops output beyond the same limit. */
     bool left_out =
         c->reply->exceeded && c->in_exec && c->place != NULL && !c->place->counts_errors;
-    return left_out || c->reply->written - run->reply_start > (uint64_t)REPLY_MEBIBYTES_MAX << 20;
+    uint64_t bytes = c->reply->written - run->reply_start;
+    return left_out || (unlikely(bytes >> 20 != 0) && bytes > reply_bytes_max(c));
 }
 
 static int exceed(struct run *run, enum refusal_kind limit)
@@ -673,6 +680,10 @@ static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_
                     own_time ? "script-time-max" : "a third of election-timeout", way_out(c));
         break;
     case REFUSAL_REPLY_BYTES:
+        if (reply_bytes_max(c) >> 20 < REPLY_MEBIBYTES_MAX) {
+            call_refuse(c, limit, LARGE_REPLY_TEXT, (unsigned)(reply_bytes_max(c) >> 20));
+            break;
+        }
         call_refuse(
             c, limit,
             "ERR The reply would be longer than %u MiB, so the command has changed nothing. %s",
