@@ -328,6 +328,10 @@ static int host_start(struct process *p)
         h->node->large.above_bytes = h->sim->limits.command_bytes / 8;
         h->tapped.backlog = tapped_backlog;
     }
+    if (h->sim->budget_bytes != 0) {
+        budget_resize(&h->node->large.budget, UINT64_C(4) * h->sim->budget_bytes);
+        h->node->large.budget.small_bytes = 4;
+    }
     if (!h->sim->clock_reserved)
         node_hlc_reserved(h->node, UINT64_MAX);
     for (unsigned i = 0; st == 0 && i < h->shards; i++)

@@ -98,6 +98,7 @@ struct cluster_sim {
     void (*turned)(struct cluster_host *h);   /* its gRPC port may have output */
     void (*said)(struct cluster_sim *s, unsigned node, const char *name, const char *text);
     void *ctx;
+    unsigned budget_bytes;            /* node/budget.h; 0: no limit */
     struct cluster_sim_limits limits; /* all 0: the defaults */
     struct reshard_watch *reshard;    /* NULL: no home spreads */
 
@@ -130,6 +131,8 @@ struct cluster_sim {
 extern const struct process_app cluster_app; /* its ctx is the cluster_sim */
 
 void cluster_sim_begin(struct cluster_sim *s);
+/* Gives the nodes a tiny budget in a quarter of the seeds. Call before they start. */
+void cluster_sim_draw_budget(struct cluster_sim *s);
 void cluster_sim_end(struct cluster_sim *s); /* the processes are the caller's, freed before */
 
 static inline struct groups *cluster_host_groups(struct cluster_host *h, uint32_t partition)

@@ -93,6 +93,15 @@ static void tick(struct world_event *event)
     world_after(s->world, event, GOSSIP_US);
 }
 
+void cluster_sim_draw_budget(struct cluster_sim *s)
+{
+    struct prng random = world_prng(s->world, "budget", 0);
+    if (prng_below(&random, 4) != 0)
+        return;
+    s->budget_bytes = 8u << 2 * prng_below(&random, 4);
+    world_trace(s->world, 0, "budget", {"bytes", s->budget_bytes});
+}
+
 void cluster_sim_begin(struct cluster_sim *s)
 {
     s->prng = world_prng(s->world, "cluster", 0);

@@ -53,6 +53,7 @@ static struct run *create(struct world *w, unsigned nodes, struct net **ret_net,
     world_trace(w, 0, "keys", {"timely", r->timely}, {"always", r->sim.sync_always},
                 {"shards", r->sim.shards});
     r->clients = keys_clients_new(&r->sim, nodes == 1, r->timely);
+    cluster_sim_draw_budget(&r->sim);
     cluster_sim_begin(&r->sim);
     for (unsigned i = 0; i < nodes; i++) {
         struct process_options options = {.id = i + 1,

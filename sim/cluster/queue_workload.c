@@ -205,6 +205,7 @@ static void *create(void (*begin_clients)(struct run *r), struct world *w, struc
         .sim = &r->sim, .random = &scene->random, .spares = is_settled, .ctx = r};
     cluster_damage_init(&r->damage);
     begin_clients(r);
+    cluster_sim_draw_budget(&r->sim);
     cluster_sim_begin(&r->sim);
     start_nodes(r);
     *ret_net = r->sim.net;
