@@ -1,0 +1,188 @@
+/* The node's budget for requests and replies in flight (node/budget.h). */
+#include "reach_rig.h"
+
+#define VALUE_BYTES 100000
+#define REPLY_BYTES (VALUE_BYTES + sizeof("$100000\r\n\r\n") - 1)
+#define LIMIT_BYTES (UINT64_C(1) << 20)
+
+static struct large *large_of(unsigned node)
+{
+    return &host_of(&rig, node)->on.node->large;
+}
+
+/* The fourth node leads nothing. */
+static void start(uint64_t seed)
+{
+    rig_start(&rig, seed, 4, 3);
+    rig_leaders(&rig);
+    for (unsigned i = 1; i <= 4; i++)
+        budget_resize(&large_of(i)->budget, 4 * LIMIT_BYTES);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "SETRANGE {t}long 99999 x\r\nSET {t}short s", ":100000\r\n+OK\r\n");
+    client_free(c);
+}
+
+static void end(void)
+{
+    rig_run(&rig, 100000);
+    for (unsigned i = 1; i <= 4; i++) {
+        assert_int_equal(large_of(i)->budget.sum_bytes, 0);
+        assert_false(large_of(i)->overdraft.taken);
+    }
+    rig_end(&rig);
+}
+
+static void send_text(struct client *c, const char *text)
+{
+    buffer_clear(&c->out);
+    client_send(c, text, strlen(text));
+}
+
+static void fill(unsigned node)
+{
+    budget_add(&large_of(node)->budget, BUDGET_HELD, 2 * LIMIT_BYTES);
+    assert_true(large_slot_take(&large_of(node)->overdraft, 0, 0));
+}
+
+static void unfill(unsigned node)
+{
+    budget_add(&large_of(node)->budget, BUDGET_HELD, -(int64_t)(2 * LIMIT_BYTES));
+    large_slot_give(&large_of(node)->overdraft);
+}
+
+/* The wait is longer than cluster-timeout, and fails nothing. */
+static void test_only_long_replies_wait(void **state)
+{
+    start(31);
+    for (unsigned node = 1; node <= 4; node++) {
+        struct client *reader = client_connect(&rig, node), *other = client_connect(&rig, node);
+        client_expect(reader, "GET {t}short", "$1\r\ns\r\n");
+        client_expect(other, "SET {t}short s\r\nGET {t}short", "+OK\r\n$1\r\ns\r\n");
+        fill(node);
+        send_text(reader, "GET {t}short\r\nGET {t}long\r\nGET {t}short\r\n");
+        rig_run(&rig, 20000000);
+        assert_true(slice_equal(buffer_slice(&reader->out), slice_str("$1\r\ns\r\n")));
+        client_expect(other, "SET {t}short s\r\nGET {t}short", "+OK\r\n$1\r\ns\r\n");
+        unfill(node);
+        rig_run(&rig, 100000);
+        assert_int_equal(reader->out.len, REPLY_BYTES + 2 * strlen("$1\r\ns\r\n"));
+        client_free(reader);
+        client_free(other);
+    }
+    end();
+}
+
+static void test_pipelines_stay_within(void **state)
+{
+    enum { CLIENTS = 30, DEPTH = 40 };
+    struct client *c[CLIENTS];
+    BUFFER_AUTO struct buffer lines = {0};
+    uint64_t most = 0, received = 0;
+    start(32);
+    for (unsigned n = 0; n < DEPTH; n++)
+        buffer_append_str(&lines, "GET {t}long\r\n");
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        c[i] = client_connect(&rig, 4);
+        client_send(c[i], (const char *)lines.data, lines.len);
+    }
+    for (unsigned n = 0; n < 200000 && received < REPLY_BYTES * CLIENTS * DEPTH; n++) {
+        rig_run(&rig, 100);
+        for (unsigned i = 0; i < CLIENTS; i++) {
+            assert_true(c[i]->out.len <= LIMIT_BYTES);
+            received += c[i]->out.len;
+            buffer_clear(&c[i]->out);
+        }
+        for (unsigned i = 1; i <= 4; i++) {
+            uint64_t used = budget_used(&large_of(i)->budget);
+            most = used > most ? used : most;
+        }
+    }
+    assert_int_equal(received, REPLY_BYTES * CLIENTS * DEPTH);
+    assert_true(most <= LIMIT_BYTES + 4 * REPLY_BYTES);
+    for (unsigned i = 0; i < CLIENTS; i++)
+        client_free(c[i]);
+    end();
+}
+
+/* Its result can't be dropped, since it would see the write when it is sent again. */
+static void test_read_stays_before_write(void **state)
+{
+    start(33);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "GET {t}short", "$1\r\ns\r\n");
+    fill(4);
+    struct slice got = client_ask(c, "GET {t}long\r\nSET {t}long new", REPLY_BYTES + 5);
+    assert_int_equal(got.len, REPLY_BYTES + 5);
+    unfill(4);
+    client_free(c);
+    end();
+}
+
+/* Each of them would fill the budget alone. They are read one after the other. */
+static void test_long_requests_take_turns(void **state)
+{
+    static const char head[] = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$300000\r\n";
+    static char value[300001];
+    struct client *c[4];
+    memset(value, 'v', 300000);
+    start(34);
+    for (unsigned i = 0; i < 4; i++) {
+        c[i] = client_connect(&rig, 1);
+        send_text(c[i], head);
+        rig_run(&rig, 10000);
+        assert_int_equal(session_state(c[i]->session), i < 2 ? SESSION_IDLE : SESSION_BLOCKED);
+    }
+    client_free(c[2]);                     /* a waiter leaves */
+    client_expect(c[1], value, "+OK\r\n"); /* it overdraws */
+    rig_run(&rig, 300000);
+    assert_int_equal(session_state(c[3]->session), SESSION_IDLE);
+    client_expect(c[3], value, "+OK\r\n");
+    client_expect(c[0], value, "+OK\r\n");
+    client_free(c[0]);
+    client_free(c[1]);
+    client_free(c[3]);
+    end();
+}
+
+static void test_what_never_fits_is_refused(void **state)
+{
+    BUFFER_AUTO struct buffer line = {0};
+    start(35);
+    struct client *c = client_connect(&rig, 4);
+    buffer_append_str(&line, "MGET");
+    for (unsigned n = 0; n < 100; n++)
+        buffer_append_str(&line, " {t}long");
+    buffer_append_u8(&line, 0);
+    size_t whole = 100 * REPLY_BYTES + strlen("*100\r\n");
+    assert_int_equal(client_ask(c, (const char *)line.data, whole).len, whole);
+    for (unsigned i = 1; i <= 4; i++)
+        large_of(i)->machine_bytes = 64 << 20;
+    client_expect(c, (const char *)line.data,
+                  "-ERR The reply would be longer than 9 MiB, which is all that fits in this "
+                  "node's memory. Ask for less at a time, or raise the memory limit of the node's "
+                  "container\r\n");
+    send_text(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$20000000\r\n");
+    rig_run(&rig, 10000);
+    assert_true(reply_begins(buffer_slice(&c->out), "-ERR a request of more than 16 MiB "));
+    assert_int_equal(session_state(c->session), SESSION_CLOSING);
+    client_free(c);
+    c = client_connect(&rig, 4);
+    client_expect(c, "CONFIG SET query-buffer-bytes 100mb", "+OK\r\n");
+    send_text(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$20000000\r\n");
+    rig_run(&rig, 10000);
+    assert_int_equal(session_state(c->session), SESSION_IDLE);
+    client_free(c);
+    end();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_only_long_replies_wait),
+        cmocka_unit_test(test_pipelines_stay_within),
+        cmocka_unit_test(test_read_stays_before_write),
+        cmocka_unit_test(test_long_requests_take_turns),
+        cmocka_unit_test(test_what_never_fits_is_refused),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
