@@ -80,7 +80,7 @@ static bool fits(struct call *c, enum topic_kind kind)
         return false;
     const struct settings *settings = call_settings(c);
     uint64_t more = (uint64_t)c->argc - 1;
-    uint64_t before = c->front->pubsub->channels.bytes, after = before;
+    uint64_t before = c->front->pubsub->kept_bytes, after = before;
     for (int i = 1; i < c->argc; i++) {
         if (!name_fits(c, kind, call_arg(c, i)))
             return false;
@@ -97,10 +97,7 @@ static bool fits(struct call *c, enum topic_kind kind)
                     (long long)settings->pubsub_patterns_max);
         return false;
     }
-    bool given = settings->source[CONFIG_INDEX_pubsub_subscriptions_max] != FROM_DEFAULT ||
-                 (kind == TOPIC_PATTERN &&
-                  settings->source[CONFIG_INDEX_pubsub_patterns_max] != FROM_DEFAULT);
-    if (!given && !shares_may_keep(c->node, before, after)) {
+    if (!pubsub_exempt(c->front, kind) && !shares_may_keep(c->node, before, after)) {
         reply_error(c, SHARES_KEPT_TEXT ", or set pubsub-subscriptions-max");
         return false;
     }

@@ -11,6 +11,7 @@
 #include "command/fetch.h"
 #include "store/cold_keys.h"
 #include "store/cold_rows.h"
+#include "store/engine_limit.h"
 #include "store/engine_sieve.h"
 
 #define OVERFLOW_ROUNDS 8 /* what a round counts whose rows are beyond the cache */
@@ -219,9 +220,12 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
     uint64_t memory_bytes = __atomic_load_n(&c->node->large.machine_bytes, __ATOMIC_RELAXED);
     uint64_t bytes = 0;
     bool beyond_cache = false, overflows = false;
-    bool many = *rounds > 0 && (size_t)c->key_count + c->cold->count > MANY_ROWS;
-    for (unsigned shard = 0; many && shard < c->node->shards; shard++) {
+    bool many = (size_t)c->key_count + c->cold->count > MANY_ROWS;
+    for (unsigned shard = 0; *rounds > 0 && shard < c->node->shards; shard++) {
         if (shard != c->shard->id && !call_holds(c, shard))
+            continue;
+        engine_cache_recall(node_shard(c->node, shard)->engine, *rounds);
+        if (!many)
             continue;
         struct listed l = measure(c, shard);
         uint64_t cache_bytes = engine_sieve_cache_bytes(node_shard(c->node, shard)->engine);

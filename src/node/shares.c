@@ -11,6 +11,7 @@ enum {
     OF_MACHINE = 0,
     OF_MAXMEMORY = 1, /* or of the machine, if that is lower */
     BY_SHARD = 2,     /* the shards divide the fraction; `least` and `most` are each one's */
+    OF_SMALLEST = 4,  /* of the smallest member's machine, if that is known */
 };
 
 struct fraction {
@@ -18,21 +19,22 @@ struct fraction {
     uint64_t part, least, most;
 };
 
+/* The shards don't divide the limits of queues, as one client's messages may all go to one. */
 static const struct fraction limits[SHARE_COUNT] = {
     [SHARE_TRACKED_KEYS] = {OF_MAXMEMORY, 32, 2 * MIB, 128 * MIB},
-    [SHARE_TRACKING_INBOX] = {OF_MAXMEMORY | BY_SHARD, 64, MIB, 8 * MIB},
+    [SHARE_TRACKING_INBOX] = {OF_MAXMEMORY, 64, MIB, 8 * MIB},
     [SHARE_TRACKING_STAGES] = {OF_MAXMEMORY, 64, MIB, UINT64_MAX},
     [SHARE_EVAL_TEXTS] = {OF_MAXMEMORY | BY_SHARD, 32, MIB, UINT64_MAX},
     [SHARE_COMPILED_SCRIPTS] = {OF_MAXMEMORY | BY_SHARD, 32, 2 * MIB, 16 * MIB},
-    [SHARE_PUBSUB_QUEUE] = {OF_MAXMEMORY | BY_SHARD, 64, MIB, 16 * MIB},
-    [SHARE_PUBSUB_EVENTS] = {OF_MACHINE | BY_SHARD, 16, 4 * MIB, 64 * MIB},
-    [SHARE_PUBSUB_BACKLOG] = {OF_MACHINE | BY_SHARD, 16, 4 * MIB, 128 * MIB},
-    [SHARE_MONITOR_INBOX] = {OF_MACHINE | BY_SHARD, 32, 2 * MIB, 32 * MIB},
-    [SHARE_ETCD_REQUESTS] = {OF_MACHINE | BY_SHARD, 8, 8 * MIB, 256 * MIB},
+    [SHARE_PUBSUB_QUEUE] = {OF_MAXMEMORY, 64, MIB, 16 * MIB},
+    [SHARE_PUBSUB_EVENTS] = {OF_MACHINE, 16, 4 * MIB, 64 * MIB},
+    [SHARE_PUBSUB_BACKLOG] = {OF_MACHINE, 16, 4 * MIB, 128 * MIB},
+    [SHARE_MONITOR_INBOX] = {OF_MACHINE, 32, 2 * MIB, 32 * MIB},
+    [SHARE_ETCD_REQUESTS] = {OF_MACHINE, 8, 8 * MIB, 256 * MIB},
     [SHARE_KEPT] = {OF_MACHINE, 8, 0, UINT64_MAX},
     [SHARE_KEYS_REPLY] = {OF_MACHINE, 8, 0, 256 * MIB},
     [SHARE_KEY_LISTS] = {OF_MACHINE, 8, 0, 256 * MIB},
-    [SHARE_LCS_TABLE] = {OF_MACHINE, 8, 0, 256 * MIB},
+    [SHARE_LCS_TABLE] = {OF_SMALLEST, 8, 0, 256 * MIB},
     [SHARE_SORTED] = {OF_MACHINE, 16, 0, 128 * MIB},
 };
 
@@ -48,6 +50,8 @@ uint64_t shares_limit(const struct node *node, enum share share)
     const struct large *large = &node->large;
     uint64_t whole =
         metrics_read(f->of & OF_MAXMEMORY ? &large->memory_bytes : &large->machine_bytes);
+    if ((f->of & OF_SMALLEST) && metrics_read(&large->smallest_bytes) != 0)
+        whole = metrics_read(&large->smallest_bytes);
     return fraction_of(f, f->of & BY_SHARD ? whole / node->shards : whole);
 }
 

@@ -28,12 +28,12 @@ enum share {
     SHARE_KEPT,       /* see shares_keep() */
     SHARE_KEYS_REPLY, /* this and the next ones: of one command */
     SHARE_KEY_LISTS,
-    SHARE_LCS_TABLE,
-    SHARE_SORTED, /* a sort needs twice this memory */
+    SHARE_LCS_TABLE, /* a lane may log its EXEC as commands, which all replicas then run */
+    SHARE_SORTED,    /* a sort needs twice this memory */
     SHARE_COUNT,
 };
 
-/* The limit in bytes. Where each shard has such a structure, it is one shard's part. */
+/* The limit in bytes. Where each shard has such a structure, it applies to each. */
 uint64_t shares_limit(const struct node *node, enum share share);
 
 /* Lowers the defaults that are too high for this machine. A setting that was given stays. */
@@ -41,7 +41,8 @@ void shares_fit_settings(struct settings *s, uint64_t machine_bytes);
 
 /* Counts what clients keep until they end it: subscriptions, watched keys, prefixes, and waits for
  * keys. Waiting would not free that, so it is refused beyond SHARE_KEPT. `before` and `after` are
- * the bytes of one holder. Its first few kilobytes are not counted, and always fit. */
+ * the bytes of one holder. Its first few kilobytes are not counted, and always fit. A holder
+ * that a setting exempts from the refusal must not be counted. */
 void shares_keep(struct node *node, uint64_t before, uint64_t after);
 bool shares_may_keep(const struct node *node, uint64_t before, uint64_t after);
 #define SHARES_KEPT_TEXT                                                                      \

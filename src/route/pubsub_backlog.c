@@ -48,7 +48,10 @@ void pubsub_backlog_add(struct front *f, struct slice messages)
     if (r != NULL && r->backlog == NULL)
         r->backlog = mem_zalloc(sizeof(*r->backlog));
     struct pubsub_backlog *b = r != NULL ? r->backlog : NULL; /* NULL right after joining */
-    if (b == NULL || b->bytes + bytes > shares_limit(f->node, SHARE_PUBSUB_BACKLOG)) {
+    bool given = f->settings->source[CONFIG_INDEX_pubsub_peer_bytes] != FROM_DEFAULT;
+    uint64_t two_peers = given ? 2 * (uint64_t)f->settings->pubsub_peer_bytes : 0;
+    if (b == NULL ||
+        (b->bytes > shares_limit(f->node, SHARE_PUBSUB_BACKLOG) && b->bytes > two_peers)) {
         pubsub_drop(f, pubsub_nodes_count(messages), PUBSUB_HERE);
         return;
     }

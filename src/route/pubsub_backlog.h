@@ -2,8 +2,9 @@
  * happens after a pause of this node, when everything published meanwhile arrives at once.
  *
  * Messages wait in wire format, which takes far less memory than queuing them for subscribers. They
- * are delivered in order, for up to PUBSUB_SLICE_US a turn. Messages beyond SHARE_PUBSUB_BACKLOG
- * are dropped, counted and logged. */
+ * are delivered in order, for up to PUBSUB_SLICE_US a turn. While more waits than both
+ * SHARE_PUBSUB_BACKLOG and twice a given pubsub-peer-bytes, messages are dropped, counted and
+ * logged. */
 #pragma once
 
 #include <stdbool.h>

@@ -26,6 +26,7 @@
 #include "route/serve_weight.h"
 #include "route/txn.h"
 #include "route/wait_bytes.h"
+#include "store/engine_limit.h"
 
 static const struct machine_txn nobody;
 
@@ -550,6 +551,7 @@ void serve_fetch(struct serve_item *i, struct group *g)
     metrics_add(&f->node->metrics[f->shard->id].cold_waits, 1);
     if (f->reach->machine->cold.advanced)
         i->rounds = 0;
+    engine_cache_recall(f->shard->engine, i->rounds);
     if (++i->rounds > FETCH_ROUNDS_MAX) {
         serve_refuse(i, FETCH_ROUNDS_TEXT);
         return;

@@ -16,6 +16,7 @@
 #include "node/timing.h"
 #include "ring/slot.h"
 #include "route/route_shown.h"
+#include "store/engine_limit.h"
 
 #define ERROR_BYTES    512
 #define DUE_SPARE_PART 10 /* divides cluster-timeout to give a write's safety margin */
@@ -218,6 +219,7 @@ static void look(struct item_quorum *q)
         return;
     }
     out->len = at;
+    engine_cache_recall(f->shard->engine, i->rounds);
     if (++i->rounds > FETCH_ROUNDS_MAX) {
         serve_refuse(i, FETCH_ROUNDS_TEXT);
         return;

@@ -6,6 +6,7 @@
 #include "route/serve_private.h"
 #include "route/serve_quorum.h"
 #include "route/txn.h"
+#include "store/engine_limit.h"
 
 /* After so many fetches a key is weighed unread. Then a leader that can't read it stops when it
  * applies the entry, and another replica takes over. */
@@ -16,6 +17,7 @@
 
 static void fetch(struct serve_item *i)
 {
+    engine_cache_recall(i->batch->front->shard->engine, i->rounds);
     if (++i->rounds > FETCH_ROUNDS_MAX)
         serve_refuse(i, FETCH_ROUNDS_TEXT);
     else

@@ -2,7 +2,8 @@
 
 #include "base/logger.h"
 #include "command/atomic/eval.h"
-#include "command/front.h"
+#include "command/front_state.h"
+#include "command/pubsub/pubsub.h"
 #include "command/tracking/tracking.h"
 #include "node/config.h"
 #include "node/large.h"
@@ -97,16 +98,16 @@ void shard_memory_check(struct shard_thread *t)
     const struct shard_thread_shared *shared = t->shared;
     struct shard_memory *m = &t->memory;
     m->check_us = t->shard->now_us + CHECK_US;
-    atomic_store_explicit(&m->clients_bytes, tracking_bytes(t->front) + eval_bytes(t->front),
-                          memory_order_relaxed);
+    uint64_t own = tracking_bytes(t->front) + eval_bytes(t->front) + pubsub_exempt_bytes(t->front);
+    atomic_store_explicit(&m->clients_bytes, own, memory_order_relaxed);
     uint64_t bytes = budget_memory(&shared->node->large.budget) +
                      metrics_read(&shared->node->kept_bytes) +
                      (uint64_t)atomic_load(&shared->clients) * CLIENT_BYTES;
     for (unsigned i = 0; i < shared->count; i++)
         bytes += atomic_load(&shared->threads[i]->memory.clients_bytes);
     CHECK(shared->count > 0);
-    m->yielded_bytes = bytes / shared->count;
-    engine_cache_lend(t->shard->engine, m->yielded_bytes);
+    bool given = t->front->settings->cache_memory != 0;
+    engine_cache_yield(t->shard->engine, given ? 0 : bytes / shared->count);
     trim(t);
 }
 
@@ -129,7 +130,7 @@ void shard_memory_lend(struct shard_thread *t)
     if (unlikely(t->shard->now_us < atomic_load(&large->until_us)))
         bytes = atomic_load(&large->bytes) * LARGE_COPIES / t->shared->count;
     engine_pool_extend(t->shard->engine, 0); /* a member needs its whole reserve */
-    engine_cache_lend(t->shard->engine, bytes + t->memory.yielded_bytes);
+    engine_cache_lend(t->shard->engine, bytes);
 }
 
 void shard_memory_warn(struct shard_thread *t)

@@ -22,7 +22,6 @@ struct shard_memory {
     uint64_t fresh_bytes;               /* of engine_usage(), at the last trim() */
     uint64_t check_us;                  /* when shard_memory_check() is due */
     _Atomic uint64_t clients_bytes;     /* of this shard's tracked keys and scripts, as of then */
-    uint64_t yielded_bytes;             /* this shard's part of what all clients use, as of then */
 };
 
 struct shard_memory_large { /* the node's longest recent write */
@@ -37,8 +36,8 @@ void shard_memory_configure(struct shard_thread *t, const struct settings *s,
 void shard_memory_limit(struct shard_thread *t);
 void shard_memory_publish(struct shard_thread *t);
 
-/* Shrinks the cache by what clients use beside their requests (node/shares.h), and trims the heap.
- * Call before the engine's turn, from check_us on. */
+/* Shrinks the cache by what clients use beside their requests (node/shares.h), unless cache-memory
+ * is set, and trims the heap. Call before the engine's turn, from check_us on. */
 void shard_memory_check(struct shard_thread *t);
 
 /* In a cluster, takes back the extra memory of a standalone node. It also shrinks the cache to make

@@ -7,6 +7,8 @@
 #define COLD_KEYS_PART      32 /* the cold-key filter may use up to 1/32 of the cache */
 #define NEVER_LENT_PART     8
 #define POOL_LOAN_PART      2 /* of the cache */
+#define RECALL_ROUNDS       4
+#define RECALL_MS           5000
 #define YIELD_SKIPS         15
 #define YIELD_WRITTEN_BYTES (64u << 10)
 #define ROW_BYTES_MIN       40
@@ -80,6 +82,21 @@ void engine_cache_lend(struct engine *e, uint64_t bytes)
     e->limit.lent_bytes = bytes;
 }
 
+void engine_cache_yield(struct engine *e, uint64_t bytes)
+{
+    if (bytes != e->limit.yielded_bytes)
+        e->limit.yield_skips = 0;
+    e->limit.yielded_bytes = bytes;
+}
+
+void engine_cache_recall(struct engine *e, unsigned rounds)
+{
+    if (rounds < RECALL_ROUNDS)
+        return;
+    e->limit.yield_skips = 0;
+    e->limit.recalled_until_ms = e->now_ms + RECALL_MS;
+}
+
 void engine_limit_loads(struct engine *e, struct engine *first, uint64_t bytes)
 {
     CHECK(e->all_loaded == NULL || e->all_loaded == &first->all_loaded_bytes);
@@ -137,12 +154,14 @@ static void cache_yield(struct engine *e)
     uint64_t unflushed = engine_unflushed_bytes(e), table_bytes = e->options.table_bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
     l->table_bytes = table_bytes;
-    if (l->pooled && l->lent_bytes <= e->options.cache_bytes / POOL_LOAN_PART) {
+    bool recalled = e->now_ms < l->recalled_until_ms;
+    uint64_t loans = recalled ? 0 : l->lent_bytes + l->yielded_bytes;
+    if (l->pooled && (recalled || l->lent_bytes <= e->options.cache_bytes / POOL_LOAN_PART)) {
         table_bytes = unflushed;
-        cache_bytes = less(pool_divide(e, table.records, indexes + l->lent_bytes), unflushed);
+        cache_bytes = less(pool_divide(e, table.records, indexes + loans), unflushed);
     } else {
         uint64_t kept_bytes = cache_bytes / NEVER_LENT_PART;
-        cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, l->lent_bytes);
+        cache_bytes = kept_bytes + less(cache_bytes - kept_bytes, loans);
     }
     table_cache_limit(e->table, cache_bytes > 0 ? cache_bytes : 1); /* 0 would disable the cache */
     table_spare_limit(e->table, table_bytes + cache_bytes);

@@ -24,6 +24,11 @@ void engine_cache_keep(struct engine *e, bool keep);
 /* If its size is strict, the cache leaves this much of it unused, but at most seven eighths.
  * A loan of more than half of the cache suspends the pool. */
 void engine_cache_lend(struct engine *e, uint64_t bytes);
+/* A further loan, which never suspends the pool. */
+void engine_cache_yield(struct engine *e, uint64_t bytes);
+/* Call when a command has fetched its rows `rounds` times in vain. After a few, both loans are void
+ * for some seconds, so that no command is refused because of them. */
+void engine_cache_recall(struct engine *e, unsigned rounds);
 /* Nothing is evicted within a turn. So once the inline reads of all shards have loaded this much,
  * further rows are ST_COLD until the caches have made room. Fetches wait likewise at a quarter of
  * it. The engine of the first shard keeps the count. Without this call there is no limit. */

@@ -183,6 +183,8 @@ struct engine_limit {
     uint64_t bytes, ceiling_bytes;    /* of table_usage(): the limit, and where writers wait */
     unsigned yield_skips;             /* turns that may go by without sizing the cache */
     uint64_t lent_bytes;              /* engine_cache_lend() */
+    uint64_t yielded_bytes;           /* engine_cache_yield() */
+    uint64_t recalled_until_ms;       /* engine_cache_recall() */
     uint64_t longest_bytes;           /* engine_take_longest() */
     bool pooled;                      /* engine_pool() */
     uint64_t extra_bytes;             /* engine_pool_extend() */

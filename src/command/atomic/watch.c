@@ -27,6 +27,7 @@ struct watch {
     struct watched *of;
     const struct session *session; /* to tell whose it is; never followed */
     unsigned shard;                /* the owner's */
+    bool exempt;                   /* from SHARE_KEPT, when it was added */
     uint64_t expire_ms;            /* of the live key that was watched; 0: none */
     bool touched;                  /* atomic, as is: */
     bool gone;                     /* the session has let go of it */
@@ -47,9 +48,18 @@ static struct front *owner_front(const struct call *c, const struct key *key)
 
 /* --- adding --- */
 
+static bool is_exempt(const struct session *s)
+{
+    return s->front->settings->source[CONFIG_INDEX_multi_bytes_max] != FROM_DEFAULT;
+}
+
+/* The setting may change meanwhile, so the session's first watch decides whether all count. */
 static void set_bytes(struct session *s, uint64_t bytes)
 {
-    shares_keep(s->front->node, WATCH_COPIES * s->watch_bytes, WATCH_COPIES * bytes);
+    struct list_node *w = list_first(&s->watches), *v = list_first(&s->versions);
+    if (w != NULL ? !list_entry(w, struct watch, link)->exempt
+                  : v != NULL && !list_entry(v, struct watch_version, link)->exempt)
+        shares_keep(s->front->node, WATCH_COPIES * s->watch_bytes, WATCH_COPIES * bytes);
     s->watch_bytes = bytes;
 }
 
@@ -86,6 +96,7 @@ void watch_add(struct call *c, int arg)
     w->of = k;
     w->session = c->session;
     w->shard = f->shard->id;
+    w->exempt = is_exempt(c->session);
     w->expire_ms = live && (r.flags & RECORD_EXPIRES) ? r.expire_ms : 0;
     list_push_back(&k->watches, &w->key_link);
     list_push_back(&c->session->watches, &w->link);
@@ -105,7 +116,7 @@ bool watches_fit(struct call *c)
     const struct settings *settings = s->front->settings;
     if (keys > max || s->watch_count > max - keys || bytes > (uint64_t)settings->multi_bytes_max)
         reply_error(c, "ERR too many keys are watched, or of more than multi-bytes-max bytes");
-    else if (settings->source[CONFIG_INDEX_multi_bytes_max] == FROM_DEFAULT &&
+    else if (!is_exempt(s) &&
              !shares_may_keep(c->node, WATCH_COPIES * s->watch_bytes, WATCH_COPIES * bytes))
         reply_error(c, SHARES_KEPT_TEXT ", or set multi-bytes-max");
     else
@@ -242,6 +253,7 @@ void watch_version_add(struct session *s, unsigned db, uint16_t partition, struc
         memcpy(bytes, key.data, key.len);
     *v = (struct watch_version){.db = db,
                                 .partition = partition,
+                                .exempt = is_exempt(s),
                                 .counter = counter,
                                 .stamp = stamp,
                                 .key = slice_make(bytes, key.len)};
@@ -257,6 +269,7 @@ void watch_version_add(struct session *s, unsigned db, uint16_t partition, struc
 
 void watch_clear(struct session *s)
 {
+    set_bytes(s, 0);
     for (struct list_node *v; (v = list_pop_front(&s->versions)) != NULL;)
         free(list_entry(v, struct watch_version, link));
     map_free(s->version_names);
@@ -265,7 +278,6 @@ void watch_clear(struct session *s)
     struct front_group *group = s->front->group;
     struct list_node *node;
     s->watch_count = 0;
-    set_bytes(s, 0);
     while ((node = list_pop_front(&s->watches)) != NULL) {
         struct watch *w = list_entry(node, struct watch, link);
         struct front *owner = group->fronts[w->shard];

@@ -22,6 +22,7 @@ struct watch_version {
     struct list_node link; /* session.versions */
     unsigned db;
     uint16_t partition;
+    bool exempt; /* from SHARE_KEPT, when it was added */
     /* stamp 0: the key was absent. UINT64_MAX, which no record has: it was absent, but seen
      * since */
     uint64_t counter, stamp;

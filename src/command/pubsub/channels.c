@@ -9,6 +9,12 @@ void channels_init(struct channels *c, uint64_t seed, bool shared)
     *c = (struct channels){.seed = seed, .patterns.seed = seed, .waste.shared = shared};
 }
 
+static void bytes_add(struct channels *c, enum topic_kind kind, uint64_t change) /* may wrap */
+{
+    c->bytes += change;
+    c->pattern_bytes += kind == TOPIC_PATTERN ? change : 0;
+}
+
 void channels_done(struct channels *c)
 {
     for (unsigned i = 0; i < TOPIC_KINDS; i++) {
@@ -49,7 +55,7 @@ static struct topic *topic_make(struct channels *c, enum topic_kind kind, uint64
     t->hash = hash;
     t->kind = (uint8_t)kind;
     list_init(&t->subscriptions);
-    c->bytes += topic_bytes(kind, name);
+    bytes_add(c, kind, topic_bytes(kind, name));
     lookup_add(&c->topics[kind], hash, t, &c->waste);
     if (kind == TOPIC_PATTERN)
         patterns_add(&c->patterns, &t->pattern, &c->waste);
@@ -61,7 +67,7 @@ static void topic_end(struct channels *c, struct topic *t)
     lookup_remove(&c->topics[t->kind], t->hash, t, &c->waste);
     if (t->kind == TOPIC_PATTERN)
         patterns_remove(&c->patterns, &t->pattern, &c->waste);
-    c->bytes -= topic_bytes(t->kind, t->pattern.text);
+    bytes_add(c, t->kind, -topic_bytes(t->kind, t->pattern.text));
     t->waste.next = c->idle;
     c->idle = &t->waste;
     c->idle_count++;
@@ -136,7 +142,7 @@ struct subscription *channels_subscribe(struct channels *c, struct subscriber *s
     list_push_back(&t->subscriptions, &new->topic_link);
     list_push_back(&s->subscriptions[kind], &new->subscriber_link);
     s->count[kind]++;
-    c->bytes += SUBSCRIPTION_BYTES;
+    bytes_add(c, kind, SUBSCRIPTION_BYTES);
     __atomic_store_n(&t->subscribers, t->subscribers + 1, __ATOMIC_RELEASE);
     return new;
 }
@@ -150,7 +156,7 @@ void channels_unsubscribe(struct channels *c, struct subscription *subscription)
     list_remove(&subscription->subscriber_link);
     subscription->subscriber->count[t->kind]--;
     free(subscription);
-    c->bytes -= SUBSCRIPTION_BYTES;
+    bytes_add(c, t->kind, -(uint64_t)SUBSCRIPTION_BYTES);
     __atomic_store_n(&t->subscribers, t->subscribers - 1, __ATOMIC_RELEASE);
     if (t->subscribers == 0)
         topic_end(c, t);

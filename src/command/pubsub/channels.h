@@ -48,7 +48,8 @@ struct channels {
     struct lookup_waste waste;
     struct lookup_waste_link *idle; /* topics without subscribers */
     uint64_t idle_count, seed;
-    uint64_t bytes; /* of the subscriptions and their topics, about */
+    uint64_t bytes;         /* of the subscriptions and their topics, about */
+    uint64_t pattern_bytes; /* the part of that for patterns */
 };
 
 /* The memory that a subscription and a topic take, with their entries in the tables. */

@@ -54,6 +54,7 @@ struct pubsub_rest {
 struct pubsub { /* one per shard */
     struct front *front;
     struct channels channels;
+    uint64_t kept_bytes;       /* of channels.bytes, what shares_keep() has counted */
     struct list_head matching; /* struct publish, still being matched against patterns */
     unsigned matching_taken;   /* how many in `matching` are `taken`; new ones queue behind them */
     struct list_head outbox;   /* struct publish, fully matched */
@@ -79,6 +80,9 @@ struct pubsub { /* one per shard */
 
 void pubsub_create(struct front *f);
 void pubsub_free(struct front *f);
+/* Whether a setting exempts such subscriptions from SHARE_KEPT, and this shard's bytes of those. */
+bool pubsub_exempt(const struct front *f, enum topic_kind kind);
+uint64_t pubsub_exempt_bytes(const struct front *f);
 void pubsub_turn_end(struct front *f, bool loading);
 
 /* Sends the message. Returns false if the session was parked or an error was replied; the handler

@@ -200,13 +200,35 @@ static void look_subscribed(struct session *s)
         s->subscribed |= s->pubsub->subscriber.count[i] > 0;
 }
 
+bool pubsub_exempt(const struct front *f, enum topic_kind kind)
+{
+    return f->settings->source[CONFIG_INDEX_pubsub_subscriptions_max] != FROM_DEFAULT ||
+           (kind == TOPIC_PATTERN &&
+            f->settings->source[CONFIG_INDEX_pubsub_patterns_max] != FROM_DEFAULT);
+}
+
+uint64_t pubsub_exempt_bytes(const struct front *f)
+{
+    return f->pubsub->channels.bytes - f->pubsub->kept_bytes;
+}
+
+static void count_kept(struct pubsub *b)
+{
+    uint64_t before = b->kept_bytes;
+    b->kept_bytes = b->channels.bytes;
+    if (pubsub_exempt(b->front, TOPIC_CHANNEL))
+        b->kept_bytes = 0;
+    else if (pubsub_exempt(b->front, TOPIC_PATTERN))
+        b->kept_bytes -= b->channels.pattern_bytes;
+    shares_keep(b->front->node, before, b->kept_bytes);
+}
+
 void pubsub_subscribe(struct session *s, enum topic_kind kind, struct slice name)
 {
     struct pubsub_client *client = pubsub_client(s);
     struct channels *c = &s->front->pubsub->channels;
-    uint64_t before = c->bytes;
     struct subscription *new = channels_subscribe(c, &client->subscriber, kind, name);
-    shares_keep(s->front->node, before, c->bytes);
+    count_kept(s->front->pubsub);
     if (new != NULL)
         new->since = __atomic_load_n(&s->front->group->pubsub_serial, __ATOMIC_SEQ_CST);
     s->subscribed = true;
@@ -214,9 +236,8 @@ void pubsub_subscribe(struct session *s, enum topic_kind kind, struct slice name
 
 static void unsubscribe(struct pubsub *b, struct subscription *subscription)
 {
-    uint64_t before = b->channels.bytes;
     channels_unsubscribe(&b->channels, subscription);
-    shares_keep(b->front->node, before, b->channels.bytes);
+    count_kept(b);
 }
 
 void pubsub_unsubscribe(struct session *s, enum topic_kind kind, struct slice name)

@@ -5,6 +5,8 @@
 #include "command/tracking/tracking.h"
 #include "handlers/fake_fixture.h"
 #include "node/shares.h"
+#include "route/pubsub_backlog.h"
+#include "route/reach.h"
 
 #define MIB        (UINT64_C(1) << 20)
 #define NAME_BYTES 1000
@@ -85,6 +87,76 @@ static void test_prefixes(void **state)
     check_kept("CLIENT TRACKING ON BCAST", " PREFIX", "", NULL);
 }
 
+/* The setting arrives while the holder has names that count. */
+static void check_exempt(const char *head, const char *setting)
+{
+    set_memory(16 * MIB, 16 * MIB);
+    struct fake_client *holders[2] = {fake_connect(node, 0), fake_connect(node, 0)};
+    ask_names(holders[0], head, "", "");
+    assert_true(contains(ask(client, setting), "+OK"));
+    for (unsigned i = 0; i < 3 * MIB / (NAMES * NAME_BYTES); i++)
+        assert_false(contains(ask_names(holders[1], head, "", ""), "-ERR"));
+    assert_false(contains(ask_names(client, "CLIENT TRACKING ON BCAST", " PREFIX", ""), "-ERR"));
+    fake_disconnect(holders[0]);
+    fake_disconnect(holders[1]);
+    ask(client, "CLIENT TRACKING OFF");
+    while (pubsub_subscriptions(client->home->front) > 0)
+        ask(client, "PING");
+    assert_int_equal(node->node->kept_bytes, 0);
+}
+
+static void test_exempt_kinds_refuse_no_others(void **state)
+{
+    check_exempt("PSUBSCRIBE", "CONFIG SET pubsub-patterns-max 10000");
+    check_exempt("SUBSCRIBE", "CONFIG SET pubsub-subscriptions-max 100000");
+    check_exempt("WATCH", "CONFIG SET multi-bytes-max 8mb");
+}
+
+static void test_shards_do_not_divide_queues(void **state)
+{
+    set_memory(2048 * MIB, 2048 * MIB);
+    assert_int_equal(shares_limit(node->node, SHARE_TRACKING_INBOX), 8 * MIB);
+    assert_int_equal(shares_limit(node->node, SHARE_PUBSUB_QUEUE), 16 * MIB);
+    assert_int_equal(shares_limit(node->node, SHARE_PUBSUB_EVENTS), 64 * MIB);
+    assert_int_equal(shares_limit(node->node, SHARE_PUBSUB_BACKLOG), 128 * MIB);
+    assert_int_equal(shares_limit(node->node, SHARE_MONITOR_INBOX), 32 * MIB);
+    assert_int_equal(shares_limit(node->node, SHARE_ETCD_REQUESTS), 256 * MIB);
+}
+
+/* Offers pieces that are each longer than the backlog's share. */
+static void check_backlog_takes(unsigned pieces)
+{
+    static const uint8_t piece[5 * MIB];
+    static struct reach reach;
+    struct front *f = reach.front = client->home->front;
+    f->reach = &reach;
+    uint64_t dropped = f->node->metrics[f->shard->id].pubsub_dropped;
+    for (unsigned i = 0; i < pieces; i++)
+        pubsub_backlog_add(f, slice_make(piece, sizeof(piece)));
+    assert_true(pubsub_backlog_any(f));
+    assert_int_equal(f->node->metrics[f->shard->id].pubsub_dropped, dropped);
+    pubsub_backlog_free(&reach);
+    f->reach = NULL;
+}
+
+static void test_backlog(void **state)
+{
+    set_memory(16 * MIB, 16 * MIB);
+    assert_true(contains(ask(client, "CONFIG SET pubsub-peer-bytes 1mb"), "+OK"));
+    check_backlog_takes(1);
+    assert_true(contains(ask(client, "CONFIG SET pubsub-peer-bytes 8mb"), "+OK"));
+    check_backlog_takes(3);
+}
+
+static void test_lcs_fits_the_smallest_member(void **state)
+{
+    set_memory(1024 * MIB, 1024 * MIB);
+    ask(client, "SETRANGE a 1000 x");
+    assert_true(contains(ask(client, "LCS a a LEN"), ":1001"));
+    node->node->large.smallest_bytes = 16 * MIB;
+    assert_true(contains(ask(client, "LCS a a LEN"), "Insufficient memory"));
+}
+
 static uint64_t tracked_after_reads(void)
 {
     for (unsigned i = 0; i < 8 * MIB / (NAMES * NAME_BYTES); i++)
@@ -150,9 +222,17 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_sharded, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_subscriptions), TEST(test_watched_keys), TEST(test_blocked_clients),
-        TEST(test_prefixes),      TEST(test_tracked_keys), TEST(test_script_texts),
+        TEST(test_subscriptions),
+        TEST(test_watched_keys),
+        TEST(test_blocked_clients),
+        TEST(test_prefixes),
+        TEST(test_tracked_keys),
+        TEST(test_script_texts),
         TEST(test_one_command),
+        TEST(test_exempt_kinds_refuse_no_others),
+        TEST(test_backlog),
+        TEST(test_shards_do_not_divide_queues),
+        TEST(test_lcs_fits_the_smallest_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

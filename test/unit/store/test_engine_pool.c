@@ -44,14 +44,19 @@ static void settle(struct fixture *f)
         continue;
 }
 
+static void fill_cache(struct fixture *f)
+{
+    for (unsigned i = 0; i < 6; i++) {
+        write_mib(f, 6, 500);
+        settle(f);
+    }
+}
+
 static void test_cache_uses_what_the_table_leaves(void **state)
 {
     struct fixture f;
     begin(&f, 0);
-    for (unsigned i = 0; i < 6; i++) {
-        write_mib(&f, 6, 500);
-        settle(&f);
-    }
+    fill_cache(&f);
     assert_in_range(used_mib(&f), 29, 32);
     write_mib(&f, 14, 32000); /* few rows, for which many must be evicted */
     assert_in_range(used_mib(&f), 29, 35);
@@ -81,12 +86,37 @@ static void test_a_small_loan_comes_out_of_the_pool(void **state)
     struct fixture f;
     begin(&f, 0);
     engine_cache_lend(f.e, 4 * MIB);
-    for (unsigned i = 0; i < 6; i++) {
-        write_mib(&f, 6, 500);
-        settle(&f);
-    }
+    fill_cache(&f);
     assert_in_range(used_mib(&f), 25, 28);
     engine_cache_lend(f.e, 10 * MIB);
+    settle(&f);
+    assert_in_range(used_mib(&f), 3, 7);
+    finish(&f);
+}
+
+static void test_clients_do_not_suspend_the_pool(void **state)
+{
+    struct fixture f;
+    begin(&f, 0);
+    engine_cache_yield(f.e, 10 * MIB);
+    fill_cache(&f);
+    assert_in_range(used_mib(&f), 19, 22);
+    finish(&f);
+}
+
+static void test_loans_are_void_while_a_command_fetches_in_vain(void **state)
+{
+    struct fixture f;
+    begin(&f, 0);
+    engine_cache_yield(f.e, 10 * MIB);
+    engine_cache_lend(f.e, 10 * MIB);
+    engine_cache_recall(f.e, 1);
+    fill_cache(&f);
+    assert_in_range(used_mib(&f), 3, 7);
+    engine_cache_recall(f.e, 9);
+    fill_cache(&f);
+    assert_in_range(used_mib(&f), 29, 32);
+    f.now_ms += 10000;
     settle(&f);
     assert_in_range(used_mib(&f), 3, 7);
     finish(&f);
@@ -98,6 +128,8 @@ int main(void)
         cmocka_unit_test(test_cache_uses_what_the_table_leaves),
         cmocka_unit_test(test_table_borrows_while_the_pool_is_extended),
         cmocka_unit_test(test_a_small_loan_comes_out_of_the_pool),
+        cmocka_unit_test(test_clients_do_not_suspend_the_pool),
+        cmocka_unit_test(test_loans_are_void_while_a_command_fetches_in_vain),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
