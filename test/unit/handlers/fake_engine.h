@@ -11,6 +11,7 @@
 #include "store/engine.h"
 #include "store/engine_ahead.h"
 #include "store/engine_keyspaces.h"
+#include "store/engine_limit.h"
 #include "store/engine_page.h"
 #include "store/engine_sieve.h"
 
@@ -177,6 +178,10 @@ int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_
 }
 
 /* It evicts nothing by itself, so no search needs a sieve. */
+void engine_cache_recall(struct engine *e, unsigned rounds)
+{
+}
+
 uint64_t engine_sieve_cache_bytes(const struct engine *e)
 {
     return e->cache_bytes != 0 ? e->cache_bytes : UINT64_MAX;

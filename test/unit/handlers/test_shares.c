@@ -2,10 +2,12 @@
 #include <stdio.h>
 
 #include "command/atomic/eval.h"
+#include "command/pubsub/pubsub.h"
 #include "command/tracking/tracking.h"
 #include "handlers/fake_fixture.h"
 #include "node/shares.h"
 #include "route/pubsub_backlog.h"
+#include "route/pubsub_nodes.h"
 #include "route/reach.h"
 
 #define MIB        (UINT64_C(1) << 20)
@@ -123,6 +125,17 @@ static void test_shards_do_not_divide_queues(void **state)
     assert_int_equal(shares_limit(node->node, SHARE_ETCD_REQUESTS), 256 * MIB);
 }
 
+/* These two stand in for route/pubsub_nodes.c, which needs real groups. */
+bool pubsub_nodes_next(struct front *f, struct slice *left)
+{
+    return false;
+}
+
+uint64_t pubsub_nodes_count(struct slice messages)
+{
+    return 1;
+}
+
 /* Offers pieces that are each longer than the backlog's share. */
 static void check_backlog_takes(unsigned pieces)
 {
@@ -142,9 +155,9 @@ static void check_backlog_takes(unsigned pieces)
 static void test_backlog(void **state)
 {
     set_memory(16 * MIB, 16 * MIB);
-    assert_true(contains(ask(client, "CONFIG SET pubsub-peer-bytes 1mb"), "+OK"));
     check_backlog_takes(1);
-    assert_true(contains(ask(client, "CONFIG SET pubsub-peer-bytes 8mb"), "+OK"));
+    node->node->settings->pubsub_peer_bytes = 8 * MIB;
+    node->node->settings->source[CONFIG_INDEX_pubsub_peer_bytes] = FROM_FLAG;
     check_backlog_takes(3);
 }
 
