@@ -41,7 +41,6 @@ struct engine_recount {
     struct engine_generation *after; /* its flush must be visible first; NULL: counting */
     struct engine_tally since;       /* changes since the freeze */
     struct list_head counts;         /* those that asked before the freeze */
-    bool only_for_counts;            /* it stops when all of them were cancelled */
     struct tier_snapshot *snapshot;
     struct tier_iter *it; /* in `partition`, if a step has ended there */
     uint64_t step_bytes;
@@ -399,9 +398,6 @@ static void recount_finished(struct work *work)
     struct engine *e = r->engine;
     struct engine_keyspace *k = r->keyspace;
     e->works--;
-    if (r->partition < r->end && k != NULL && r->only_for_counts && list_empty(&r->counts) &&
-        list_empty(&k->counts))
-        r->st = ST_CLOSED;
     if (r->st == 0 && r->partition < r->end && k != NULL) {
         engine_submit(e, &r->work);
         return;
@@ -472,7 +468,6 @@ static struct engine_recount *recount_create(struct engine *e, struct engine_key
     list_init(&r->counts);
     list_splice_back(&r->counts, &k->counts);
     k->recount = r;
-    r->only_for_counts = !k->recount_wanted;
     k->recount_wanted = false;
     return r;
 }

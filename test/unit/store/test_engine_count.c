@@ -178,37 +178,6 @@ static void test_count_soon(void **state)
     finish(&f);
 }
 
-static void never_counted(struct engine_count *count, int st)
-{
-    fail();
-}
-
-static void test_cancelled_count_stops(void **state)
-{
-    struct fixture f;
-    struct engine_count count = {.keyspace = SPACE, .done = never_counted};
-    uint64_t keys, expiring;
-    start(&f, false);
-    for (char name[] = "a"; name[0] < 'i'; name[0]++)
-        put(&f, name, "1");
-    flush(&f);
-    restart(&f);
-    f.e->count_step_rows = 1;
-    engine_count(f.e, &count);
-    turn(&f);
-    engine_count_cancel(f.e, &count);
-    work_later_run(&f.later, 0);
-    work_later_finish(&f.later, 0);
-    assert_int_equal(work_later_pending(&f.later), 0);
-    assert_int_equal(engine_count_known(f.e, SPACE, &keys, &expiring), ST_AGAIN);
-    f.now_ms += ENGINE_COUNT_PAUSE_MS_MIN;
-    turn(&f);
-    engine_count_soon(f.e, SPACE);
-    turns_and_work(&f);
-    expect_known(&f, 8);
-    finish(&f);
-}
-
 /* Other work gets its turn while one large partition is counted. */
 static void test_count_steps_within_partition(void **state)
 {
@@ -552,7 +521,6 @@ int main(void)
         cmocka_unit_test(test_first_count_fills_the_cache),
         cmocka_unit_test(test_count_soon),
         cmocka_unit_test(test_tree_bytes),
-        cmocka_unit_test(test_cancelled_count_stops),
         cmocka_unit_test(test_count_steps_within_partition),
         cmocka_unit_test(test_count_stops),
         cmocka_unit_test(test_count_failure_is_told),
