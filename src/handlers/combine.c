@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "call/bookmark.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "handlers/zset.h"
@@ -230,38 +229,23 @@ static bool passes(struct combination *all, struct element *element)
 }
 
 /* Keeps the members of the first source that pass. With a limit, a run that has hit a cold node
- * looks ahead only a few times as far as it had checked: the rest may not be needed. From a
- * bookmark it looks ahead only as far as the cache surely holds. */
-static void filter(struct call *c, struct combination *all)
+ * looks ahead only a few times as far as it had checked: the rest may not be needed. */
+static void filter(struct combination *all)
 {
     struct source *first = all->order[0];
     struct collection_walk walk;
     struct element element;
-    struct bookmark mark = {0};
-    bool resumes = all->output == TO_COUNT && call_bookmark_find(c, &mark);
-    uint64_t unknown = 0, begin = mark.rank;
-    uint64_t unknown_max = resumes ? call_bookmark_nodes_max(c) / (uint64_t)all->count : UINT64_MAX;
-    all->matches = mark.count;
-    (all->limit > 0 ? collection_search : collection_walk)(&first->key.collection, mark.rank,
-                                                           UINT64_MAX, false, &walk);
-    if (resumes)
-        collection_search_anew(&walk);
+    uint64_t checked = 0, unknown = 0;
+    (all->limit > 0 ? collection_search : collection_walk)(&first->key.collection, 0, UINT64_MAX,
+                                                           false, &walk);
     while (source_next(first, &walk, &element)) {
         if (passes(all, &element))
             add_to_result(all, element);
-        if (run_failed(all))
-            unknown++;
-        else if (mark.rank++ == begin && resumes)
-            call_bookmark_passed(c);
-        if (resumes && walk.entries.passed > unknown_max)
-            walk.entries.passed = unknown_max;
-        if (unknown > unknown_max ||
-            (all->limit > 0 && (all->matches == all->limit ||
-                                unknown > LOOK_AHEAD_MIN + mark.rank * LOOK_AHEAD_TIMES)))
-            break;
+        ++*(run_failed(all) ? &unknown : &checked);
+        if (all->limit > 0 &&
+            (all->matches == all->limit || unknown > LOOK_AHEAD_MIN + checked * LOOK_AHEAD_TIMES))
+            return;
     }
-    mark.count = all->matches;
-    call_bookmark_keep(c, &mark);
 }
 
 static uint64_t count_alone(const struct combination *all)
@@ -296,7 +280,7 @@ static void combine(struct call *c, enum head_type type, enum operation operatio
     else if (output == TO_COUNT && all.count == 1)
         all.matches = count_alone(&all);
     else
-        filter(c, &all);
+        filter(&all);
     collection_load_flush(&all.result);
 
     uint64_t count = output != TO_COUNT ? collection_count(all.result.to) : all.matches;

@@ -10,15 +10,13 @@
 #define SPARE_STEP_BYTES 1280 /* spares have few sizes, so that they soon fit any node */
 #define SPARES_MAX       256
 #define SPARE_BUFFERS    8
-#define BOOKMARKS        256
 #define BYTES_PER_SLOT   256
 #define ADMIT_ONE_IN     16 /* while the cache is full: an index costs more than one linear search */
 
 struct draft_pool {
     struct buffer buffers[SPARE_BUFFERS];
     struct draft *spares[SPARES_MAX];
-    struct bookmark bookmarks[BOOKMARKS];
-    unsigned buffer_count, spare_count, spares_max, refused, bookmark_next;
+    unsigned buffer_count, spare_count, spares_max, refused;
     size_t bytes, bytes_max; /* of the drafts in `slots` */
     size_t mask, hand;       /* `hand` is the next slot to evict */
     struct draft *slots[];   /* indexed drafts, direct-mapped by name */
@@ -149,26 +147,4 @@ void draft_pool_give_buffer(struct draft_pool *pool, struct buffer *b)
     else
         free(b->data);
     *b = (struct buffer){0};
-}
-
-static struct bookmark *bookmark_of(struct draft_pool *pool, const struct bookmark *mark)
-{
-    for (struct bookmark *b = pool->bookmarks; b < pool->bookmarks + BOOKMARKS && b->named; b++)
-        if (memcmp(b->name, mark->name, sizeof(b->name)) == 0)
-            return b;
-    return NULL;
-}
-
-bool draft_pool_find_bookmark(struct draft_pool *pool, struct bookmark *mark)
-{
-    const struct bookmark *kept = bookmark_of(pool, mark);
-    if (kept != NULL)
-        *mark = *kept;
-    return kept != NULL;
-}
-
-void draft_pool_keep_bookmark(struct draft_pool *pool, const struct bookmark *mark)
-{
-    struct bookmark *kept = bookmark_of(pool, mark);
-    *(kept != NULL ? kept : &pool->bookmarks[pool->bookmark_next++ % BOOKMARKS]) = *mark;
 }
