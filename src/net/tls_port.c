@@ -473,11 +473,6 @@ void tls_port_dial(struct tls_port *port, struct loop_socket *socket, struct tls
     count_in(s);
 }
 
-bool tls_port_has_input(const struct loop_socket *socket)
-{
-    return socket->layer != NULL && tls_has_input(of_layer(socket->layer)->tls);
-}
-
 bool tls_port_peer_name(const struct loop_socket *socket, char *ret_name)
 {
     return socket->layer != NULL && tls_peer_name(of_layer(socket->layer)->tls, ret_name);

@@ -42,7 +42,6 @@ struct conn {
     bool killed;              /* close at once */
     bool output_full;         /* the session waits for output to drain */
     bool heard;               /* its first bytes have come */
-    bool probed;              /* peer_gone.h */
     uint64_t output_bytes;    /* as counted in the metric client_output_bytes */
     bool room_made;           /* it was held back, and its session has not been told of the room */
     bool stalled;             /* the client has stopped reading */
@@ -694,7 +693,7 @@ static bool reads_for_nobody(struct conn *c)
 {
     return c->socket.ended && session_output_pending(c->session) == 0 &&
            session_only_reads(c->session) && peer_sent_no_more(&c->socket) &&
-           peer_is_gone(c->socket.fd, &c->probed);
+           peer_is_gone(c->socket.fd);
 }
 
 void conn_tick_some(struct shard_thread *t)

@@ -9,11 +9,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "net/tls_port.h"
+#include "net/loop.h"
 
-#define WAITED_MS         400 /* more than a delayed ACK of earlier replies takes */
-#define TLS_ALERT         0x15
-#define TLS13_ALERT_BYTES 24 /* it looks like data, but no command is that short */
+#define KEEPALIVE_S      5
+#define KEEPALIVE_PROBES 120 /* so a live peer may be as long out of reach as by default */
 
 enum holder { HOLDER_UNKNOWN, HOLDER_NONE, HOLDER_PROCESS };
 
@@ -23,15 +22,11 @@ union address {
     struct sockaddr_in6 v6;
 };
 
-/* Over TLS, the alert close_notify may precede the FIN. */
 bool peer_sent_no_more(const struct loop_socket *socket)
 {
-    uint8_t rest[TLS13_ALERT_BYTES + 1];
-    if (!socket->ended || socket->held > 0 || socket->armed || tls_port_has_input(socket))
-        return false;
-    ssize_t n = recv(socket->fd, rest, sizeof(rest), MSG_PEEK | MSG_DONTWAIT);
-    return n == 0 ||
-           (n > 0 && socket->layer != NULL && (n == TLS13_ALERT_BYTES || rest[0] == TLS_ALERT));
+    uint8_t byte;
+    return socket->ended && socket->held == 0 && !socket->armed && socket->layer == NULL &&
+           recv(socket->fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
 }
 
 static bool address_put(const union address *a, __be32 ip[4], __be16 *port)
@@ -80,22 +75,22 @@ static enum holder holder_of_peer(int fd)
     return !found ? HOLDER_UNKNOWN : answer.body.idiag_inode == 0 ? HOLDER_NONE : HOLDER_PROCESS;
 }
 
-/* The FIN is the last segment that came, and it carries an ACK. */
-static bool waited_before_fin(int fd)
+/* This does not switch keepalive on. */
+static void hasten_keepalive(int fd)
 {
-    struct tcp_info info = {0};
-    socklen_t len = sizeof(info);
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
-           info.tcpi_state == TCP_CLOSE_WAIT && info.tcpi_unacked == 0 &&
-           info.tcpi_last_data_recv >= info.tcpi_last_ack_recv + WAITED_MS &&
-           info.tcpi_last_data_sent >= info.tcpi_last_ack_recv + WAITED_MS;
+    int idle_s = 0, short_s = KEEPALIVE_S, probes = KEEPALIVE_PROBES;
+    socklen_t len = sizeof(idle_s);
+    if (getsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, &len) < 0 || idle_s <= short_s)
+        return;
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &short_s, sizeof(short_s));
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &short_s, sizeof(short_s));
 }
 
-bool peer_is_gone(int fd, bool *probed)
+bool peer_is_gone(int fd)
 {
     enum holder holder = holder_of_peer(fd);
-    /* A second urgent byte could turn the first one into ordinary data. */
-    if (holder == HOLDER_UNKNOWN && !*probed && waited_before_fin(fd))
-        *probed = send(fd, "\n", 1, MSG_OOB | MSG_DONTWAIT | MSG_NOSIGNAL) == 1;
+    if (holder == HOLDER_UNKNOWN)
+        hasten_keepalive(fd);
     return holder == HOLDER_NONE;
 }

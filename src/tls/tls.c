@@ -144,11 +144,6 @@ void tls_keep(struct tls *t)
     t->in = buffer_slice(&t->kept);
 }
 
-bool tls_has_input(const struct tls *t)
-{
-    return t->in.len > 0 || SSL_has_pending(t->ssl) || strcmp(SSL_rstate_string(t->ssl), "RH") != 0;
-}
-
 void tls_feed_end(struct tls *t)
 {
     t->in_ended = true;
