@@ -7,6 +7,8 @@
 #include "store/engine_merge.h"
 #include "store/engine_page.h"
 
+#define SHORT_ROWS_MAX 2048 /* such a scan does not queue behind long ones */
+
 #define BLOCK_BYTES_MIN (16u << 10)
 #define BLOCK_BYTES_MAX (1u << 20)
 /* An ordered index stays so long behind a scan that no client asked for. */
@@ -256,7 +258,8 @@ static void start(struct scan_impl *s)
     }
     if (!(e->flaws & ENGINE_FLAW_LATE_SNAPSHOT))
         s->snapshot = e->tier->ops->snapshot(e->tier);
-    s->work = (struct work){.run = scan_run, .done = scan_finished, .klass = WORK_SCAN};
+    enum work_class klass = s->ask.limit_rows > SHORT_ROWS_MAX ? WORK_SCAN : WORK_READ;
+    s->work = (struct work){.run = scan_run, .done = scan_finished, .klass = klass};
     engine_submit(e, &s->work);
 }
 
