@@ -179,7 +179,7 @@ void fetch_cancel(struct fetch *f)
 
 struct listed { /* the rows that a command fetches, on one shard */
     uint64_t resident, missing;
-    uint64_t bytes; /* an estimate for both */
+    uint64_t bytes; /* of the resident ones */
 };
 
 static void measure_row(const struct call *c, unsigned shard, const struct key *key,
@@ -195,7 +195,6 @@ static void measure_row(const struct call *c, unsigned shard, const struct key *
     l->bytes += st == 0 ? record.value.len : 0;
 }
 
-/* The missing rows are taken to be of the others' size, but at most as much again. */
 static struct listed measure(const struct call *c, unsigned shard)
 {
     struct listed l = {0};
@@ -207,8 +206,14 @@ static struct listed measure(const struct call *c, unsigned shard)
     }
     for (size_t at = 0; cold_keys_next(c->cold, &at, &key);)
         measure_row(c, shard, &key, &l);
-    l.bytes += l.missing < l.resident ? l.bytes / l.resident * l.missing : l.bytes;
     return l;
+}
+
+/* The missing rows are taken to be of the others' size, but at most as much again. They may be far
+ * smaller, so this alone must not refuse a command. */
+static uint64_t guess_bytes(struct listed l)
+{
+    return l.bytes + (l.missing < l.resident ? l.bytes / l.resident * l.missing : l.bytes);
 }
 
 /* A fetch reads inline what the system still has in its page cache, and the cache exceeds its size
@@ -229,9 +234,9 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
             continue;
         struct listed l = measure(c, shard);
         uint64_t cache_bytes = engine_sieve_cache_bytes(node_shard(c->node, shard)->engine);
-        bool beyond = l.bytes - l.bytes / 5 > cache_bytes;
+        bool beyond = guess_bytes(l) / 5 * 4 > cache_bytes;
         bytes += l.bytes;
-        beyond_cache |= beyond;
+        beyond_cache |= l.bytes > cache_bytes;
         overflows |= beyond && l.missing > MANY_ROWS;
     }
     if (beyond_cache && memory_bytes != 0 && bytes > memory_bytes / MEMORY_PART)

@@ -50,8 +50,15 @@ static void test_rows_within_the_cache(void **state)
 
 static void test_rows_beyond_the_machine(void **state)
 {
+    node->node->large.machine_bytes = 10000;
+    assert_int_equal(waits_until_refused(5000), 1);
+}
+
+/* Only a guess at the missing rows exceeds half of the machine. */
+static void test_missing_rows_may_be_small(void **state)
+{
     node->node->large.machine_bytes = 16000;
-    assert_int_equal(waits_until_refused(6000), 1);
+    assert_in_range(waits_until_refused(5000), 4, 10);
 }
 
 int main(void)
@@ -60,6 +67,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_rows_beyond_the_cache, setup, teardown),
         cmocka_unit_test_setup_teardown(test_rows_within_the_cache, setup, teardown),
         cmocka_unit_test_setup_teardown(test_rows_beyond_the_machine, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_missing_rows_may_be_small, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
