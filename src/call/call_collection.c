@@ -159,11 +159,14 @@ static int rows_sift(struct tree_rows *rows, const struct nodes *list, struct sl
     return ST_COLD;
 }
 
-/* The coordinator of a transaction has copies of the tree nodes, which no cache evicts. */
+/* The coordinator of a transaction has copies of the tree nodes, which no cache evicts. A run
+ * that only reads ahead would not wait for a sieve. It has no list of cold keys; neither has a
+ * command of a script or EXEC, but its place, which has a write buffer, keeps one. */
 static uint64_t long_bytes(const struct call *c)
 {
     uint64_t cache_bytes = engine_sieve_cache_bytes(c->shard->engine);
-    if (cache_bytes == UINT64_MAX || (in_cluster(c) && c->place->group == NULL))
+    bool waits = c->cold != NULL || (c->place != NULL && c->place->ops->buffers != NULL);
+    if (cache_bytes == UINT64_MAX || !waits || (in_cluster(c) && c->place->group == NULL))
         return UINT64_MAX;
     return call_settings(c)->debug_tiny_nodes ? TINY_LONG_BYTES : cache_bytes / 2;
 }

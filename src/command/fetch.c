@@ -16,7 +16,8 @@
 
 #define OVERFLOW_ROUNDS 8 /* what a round counts whose rows are beyond the cache */
 #define MANY_ROWS       32
-#define MEMORY_PART     2 /* of the machine's or control group's memory */
+#define TICKETS_MAX     8192 /* waits for sieves; a search needs about ten */
+#define MEMORY_PART     2    /* of the machine's or control group's memory */
 
 struct fetch_key {
     struct fetch_part *part;
@@ -216,6 +217,16 @@ static uint64_t guess_bytes(struct listed l)
     return l.bytes + (l.missing < l.resident ? l.bytes / l.resident * l.missing : l.bytes);
 }
 
+/* Each new ticket counts as progress, so this ends a command that keeps losing its sieves. */
+static bool out_of_tickets(const struct cold_keys *cold)
+{
+    struct key key;
+    size_t tickets = 0;
+    for (size_t at = 0; cold->count > TICKETS_MAX && cold_keys_next(cold, &at, &key);)
+        tickets += sieve_is_ticket(&key);
+    return tickets > TICKETS_MAX;
+}
+
 /* A fetch reads inline what the system still has in its page cache, and the cache exceeds its size
  * meanwhile. So rows beyond the cache can be at hand together, but not beyond the node's memory.
  * Rows that have to come from the disk evict one another before the fetch ends. If other commands
@@ -240,6 +251,8 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
         overflows |= beyond && l.missing > MANY_ROWS;
     }
     if (beyond_cache && memory_bytes != 0 && bytes > memory_bytes / MEMORY_PART)
+        return true;
+    if (c->cold->advanced && out_of_tickets(c->cold))
         return true;
     if (c->found_more) {
         *rounds = overflows ? *rounds : 1;

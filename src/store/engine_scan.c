@@ -7,8 +7,7 @@
 #include "store/engine_merge.h"
 #include "store/engine_page.h"
 
-#define SHORT_ROWS_MAX 2048 /* such a scan does not queue behind long ones */
-
+#define SHORT_ROWS_MAX  2048 /* such a scan does not queue behind long ones */
 #define BLOCK_BYTES_MIN (16u << 10)
 #define BLOCK_BYTES_MAX (1u << 20)
 /* An ordered index stays so long behind a scan that no client asked for. */

@@ -20,8 +20,9 @@
 #define ROW_BYTES     6          /* a sieve's memory for each row: its state, and the queue */
 #define CACHE_PART    4
 #define SIEVES_MAX    256 /* each put of a tree node visits them all */
-#define IDLE_MS       5000
-#define IDLE_SHORT_MS 200 /* when another search needs the memory */
+#define IDLE_MS       60000
+#define IDLE_SHORT_MS 200  /* when another search needs the memory, */
+#define IDLE_FETCH_MS 5000 /* and a command may be waiting for rows */
 
 enum row_state { UNKNOWN, QUEUED, READING, HAS, LACKS };
 
@@ -37,6 +38,7 @@ struct sieve {
     size_t queue_at;
     struct list_head waits;
     uint64_t ticket, used_ms, bytes;
+    uint64_t begun_ms, ended_ms; /* of its last round */
 
     bool running; /* a read thread has the rest */
     struct work work;
@@ -151,7 +153,7 @@ static void batch_finished(struct work *work)
     s->engine->works--;
     s->engine->counted.tier_reads_background += s->examined;
     s->running = false;
-    s->used_ms = s->engine->now_ms;
+    s->used_ms = s->ended_ms = s->engine->now_ms;
     for (unsigned i = s->count; i-- > 0;) {
         uint8_t *state = state_of(s, s->numbers[i]);
         if (*state != READING)
@@ -183,7 +185,12 @@ static struct sieve *sieve_of_ticket(struct engine *e, const struct key *ticket)
 bool engine_sieve_begin(struct engine *e, const struct key *ticket)
 {
     struct sieve *s = sieve_of_ticket(e, ticket);
-    return s != NULL && (s->running || batch_begin(s));
+    if (s == NULL || s->running)
+        return s != NULL;
+    if (!batch_begin(s))
+        return false;
+    s->begun_ms = e->now_ms;
+    return true;
 }
 
 void engine_sieve_wait(struct engine *e, const struct key *ticket, struct engine_wait *wait)
@@ -219,10 +226,18 @@ static void sieve_free(struct sieve *s)
     free(s);
 }
 
+/* A command that waits for one sieve still needs the others that its last run has used. So sieves
+ * age only up to the start of the oldest round that is under way, or has just ended. */
 static void free_unused(struct engine *e, uint64_t idle_ms)
 {
+    uint64_t until_ms = e->now_ms;
+    list_foreach (node, &e->sieves) {
+        const struct sieve *s = sieve_of(node);
+        if ((s->running || e->now_ms - s->ended_ms < idle_ms) && s->begun_ms < until_ms)
+            until_ms = s->begun_ms;
+    }
     list_foreach_safe (node, spare, &e->sieves)
-        if (!sieve_of(node)->running && e->now_ms - sieve_of(node)->used_ms >= idle_ms)
+        if (!sieve_of(node)->running && sieve_of(node)->used_ms + idle_ms <= until_ms)
             sieve_free(sieve_of(node));
 }
 
@@ -269,9 +284,7 @@ static struct sieve *sieve_find(struct engine *e, const struct sieve_search *sea
     return NULL;
 }
 
-/* Without memory for it, returns NULL and gives the search the ticket of a sieve that is at work.
- */
-static struct sieve *sieve_create(struct engine *e, struct sieve_search *search,
+static struct sieve *sieve_create(struct engine *e, const struct sieve_search *search,
                                   const struct key *key)
 {
     uint64_t bytes_max = e->options.cache_bytes / CACHE_PART;
@@ -279,16 +292,7 @@ static struct sieve *sieve_create(struct engine *e, struct sieve_search *search,
     if (bytes < bytes_max / SIEVES_MAX)
         bytes = bytes_max / SIEVES_MAX;
     if (e->sieve_bytes + bytes > bytes_max)
-        free_unused(e, IDLE_SHORT_MS);
-    list_foreach (node, &e->sieves) {
-        /* A freed sieve has left the list. NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
-        const struct sieve *other = sieve_of(node);
-        if (e->sieve_bytes + bytes > bytes_max && other->queue.len > 0 &&
-            (other->running || other->used_ms == e->now_ms)) {
-            bytes_put_u64(search->ticket, other->ticket);
-            return NULL;
-        }
-    }
+        free_unused(e, e->fetches_open > 0 ? IDLE_FETCH_MS : IDLE_SHORT_MS);
     struct sieve *s = mem_zalloc(sizeof(*s));
     s->engine = e;
     s->keyspace = key->keyspace;
@@ -297,7 +301,7 @@ static struct sieve *sieve_create(struct engine *e, struct sieve_search *search,
     buffer_append_slice(&s->sought, search->sought);
     s->has = search->has;
     s->blocks = map64_create(e->options.hash_seed);
-    s->used_ms = e->now_ms;
+    s->used_ms = s->begun_ms = s->ended_ms = e->now_ms;
     s->bytes = bytes;
     s->work = (struct work){.run = batch_run, .done = batch_finished, .klass = WORK_SCAN};
     list_init(&s->waits);
@@ -334,10 +338,8 @@ int engine_sieve(struct engine *e, struct sieve_search *search, const struct key
             *state = has ? HAS : LACKS;
         return has ? 0 : ST_NOTFOUND;
     }
-    if (s == NULL && bytes_get_u64(search->ticket) == 0)
-        s = search->sieve = sieve_create(e, search, key);
     if (s == NULL)
-        return ST_COLD;
+        s = search->sieve = sieve_create(e, search, key);
     state = state_of(s, number_of(key));
     if (*state == UNKNOWN) {
         *state = QUEUED;

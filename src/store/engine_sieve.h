@@ -8,8 +8,8 @@
  * - A verdict is about the row as it is now: a put of that row erases it, and no other. So a search
  *   of a list that keeps changing is exact, and examines again only what has changed.
  * - A sieve belongs to no request. Equal searches share it, and it is freed when it has been unused
- *   for some seconds. It reads only while somebody waits for it.
- * - Sieves take about a quarter of the cache's size at most. Further searches wait for their turn.
+ *   for a minute. It reads only while somebody waits for it.
+ * - Beyond a quarter of the cache's size, unused sieves go sooner. Those in use have no limit.
  * - A row that can't be read counts as having the value, so the caller reads it and gets the error.
  *
  * Use only on the engine's thread, or one that has borrowed its keys. */

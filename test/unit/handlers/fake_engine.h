@@ -30,6 +30,8 @@ struct fake_row {
 struct engine {
     uint64_t cache_bytes; /* only reported; 0: no limit */
     struct map *rows;     /* u32 keyspace | key -> struct fake_row */
+    bool loses_sieves;    /* each run of a search gets a new ticket */
+    uint64_t tickets;
     struct engine_partition *partitions;
     struct list_head fetches;
     struct engine_scan *scan; /* waiting for fake_engine_work() */
@@ -190,7 +192,13 @@ uint64_t engine_sieve_cache_bytes(const struct engine *e)
 int engine_sieve(struct engine *e, struct sieve_search *search, const struct key *key,
                  unsigned *tier_reads)
 {
-    return 0;
+    if (!e->loses_sieves)
+        return 0;
+    e->tickets += !search->looked;
+    search->looked = true;
+    CHECK(e->tickets < 10000);
+    memcpy(search->ticket, &e->tickets, sizeof(search->ticket));
+    return ST_COLD;
 }
 
 bool engine_sieve_begin(struct engine *e, const struct key *ticket)

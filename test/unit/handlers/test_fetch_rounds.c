@@ -61,6 +61,22 @@ static void test_missing_rows_may_be_small(void **state)
     assert_in_range(waits_until_refused(5000), 4, 10);
 }
 
+/* Its sieve is lost after each round. */
+static void test_search_runs_out_of_tickets(void **state)
+{
+    char line[128];
+    engine()->cache_bytes = 1000;
+    for (unsigned i = 0; i < 1000; i++) {
+        snprintf(line, sizeof(line), "RPUSH list %050u", i);
+        ask(client, line);
+    }
+    engine()->loses_sieves = true;
+    snprintf(line, sizeof(line), "LPOS list %050u", 999);
+    ask(client, line);
+    assert_true(contains(buffer_slice(&client->out), FETCH_ROUNDS_TEXT));
+    assert_true(engine()->tickets > 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -68,6 +84,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_rows_within_the_cache, setup, teardown),
         cmocka_unit_test_setup_teardown(test_rows_beyond_the_machine, setup, teardown),
         cmocka_unit_test_setup_teardown(test_missing_rows_may_be_small, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_search_runs_out_of_tickets, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

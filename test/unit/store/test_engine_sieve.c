@@ -145,29 +145,47 @@ static void test_stops_without_waiters(void **state)
     finish(&f);
 }
 
-static void test_searches_take_turns(void **state)
+/* As in MULTI with two searches, of which the second is slow. */
+static void test_outlives_round_of_another(void **state)
 {
     const uint64_t many = 1 << 20; /* rows, whose sieve takes all the memory */
     struct fixture f;
-    struct pass first, second;
+    struct pass second, third;
     begin(&f);
-    run(&f, "job", many, &first);
-    uint64_t bytes = f.e->sieve_bytes;
-    run(&f, "other", many, &second);
-    assert_int_equal(f.e->sieve_bytes, bytes);
+    expect(&f, "job", 0, ROWS);
+    run(&f, "other", ROWS, &second);
+    f.now_ms += 100000;
+    turn(&f);
+    run(&f, "third", many, &third);
     work_later_all(&f.later);
-    assert_int_equal(second.woken, 1);
-    expect(&f, "other", 0, ROWS);
-    expect(&f, "other", ROWS - 1, 0);
+    turn(&f);
+    expect(&f, "job", 1, 0);
+    finish(&f);
+}
+
+static void test_unused_one_makes_room(void **state)
+{
+    struct fixture f;
+    struct pass p;
+    begin(&f);
+    expect(&f, "job", 0, ROWS);
+    f.now_ms += 1000;
+    turn(&f);
+    run(&f, "other", 1 << 20, &p);
+    work_later_all(&f.later);
+    expect(&f, "job", 0, ROWS);
     finish(&f);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rows_stay_cold),      cmocka_unit_test(test_put_erases_one_verdict),
-        cmocka_unit_test(test_put_overtakes_read),  cmocka_unit_test(test_stops_without_waiters),
-        cmocka_unit_test(test_searches_take_turns),
+        cmocka_unit_test(test_rows_stay_cold),
+        cmocka_unit_test(test_put_erases_one_verdict),
+        cmocka_unit_test(test_put_overtakes_read),
+        cmocka_unit_test(test_stops_without_waiters),
+        cmocka_unit_test(test_outlives_round_of_another),
+        cmocka_unit_test(test_unused_one_makes_room),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
