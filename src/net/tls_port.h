@@ -79,7 +79,5 @@ void tls_port_select_h2(struct loop_socket *socket);
 void tls_port_dial(struct tls_port *port, struct loop_socket *socket, struct tls_context *context);
 /* tls_binding() for a socket that has received data. Returns false if it is plaintext. */
 bool tls_port_binding(const struct loop_socket *socket, uint8_t *ret_binding);
-/* tls_has_input() for a socket that has received data. Returns false if it is plaintext. */
-bool tls_port_has_input(const struct loop_socket *socket);
 /* tls_peer_name() for a socket. Also returns false if it is plaintext. */
 bool tls_port_peer_name(const struct loop_socket *socket, char *ret_name);

@@ -15,7 +15,7 @@ struct cold_keys {
     struct overlay *keys; /* NULL: none */
     size_t count, bytes;
     /* The command's work so far is not lost when it runs again, so it may need any number of runs:
-     * it waits for a sieve (engine_sieve.h), or has moved its bookmark (call/bookmark.h). */
+     * it waits for a sieve (engine_sieve.h). */
     bool advanced;
     bool evicted; /* a run has missed only rows that were fetched before */
 };

@@ -32,8 +32,7 @@ void tls_free(struct tls *tls); /* NULL is fine */
  * ST_AGAIN or fails. Only then may more be fed. */
 void tls_feed(struct tls *tls, struct slice bytes);
 void tls_keep(struct tls *tls); /* copies unconsumed input, so the caller can reuse its buffer */
-bool tls_has_input(const struct tls *tls); /* that was fed, and tls_read() has not returned yet */
-void tls_feed_end(struct tls *tls);        /* signals EOF from the network */
+void tls_feed_end(struct tls *tls); /* signals EOF from the network */
 
 /* Returns 0 when done, ST_AGAIN if the output must be sent and more input fed, ST_TIMEOUT if the
  * peer's certificate has expired, else ST_PROTOCOL. tls_error() has the details. */

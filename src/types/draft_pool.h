@@ -21,12 +21,6 @@ struct draft {
     uint8_t flags;        /* enum draft_flags */
 };
 
-struct bookmark { /* call/bookmark.h */
-    uint64_t name[2];
-    uint64_t rank, count; /* the elements before `rank` have given this count */
-    bool named;
-};
-
 struct draft_pool *draft_pool_create(size_t bytes_max);
 void draft_pool_free(struct draft_pool *pool);
 
@@ -41,7 +35,3 @@ void draft_pool_give(struct draft_pool *pool, uint64_t name, struct draft *draft
 /* The same for scratch buffers. */
 struct buffer draft_pool_take_buffer(struct draft_pool *pool);
 void draft_pool_give_buffer(struct draft_pool *pool, struct buffer *b);
-
-/* Fills in *mark by its name. The pool forgets the oldest name when it gets too many. */
-bool draft_pool_find_bookmark(struct draft_pool *pool, struct bookmark *mark);
-void draft_pool_keep_bookmark(struct draft_pool *pool, const struct bookmark *mark);
