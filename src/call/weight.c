@@ -4,14 +4,15 @@
 #include <stdio.h>
 
 #include "base/number.h"
+#include "node/config.h"
 #include "node/node.h"
+#include "types/rdb_bytes.h"
 
-#define MEMORY_PART   8
-#define COMMANDS_MIN  4 /* the weight of a GETSET, in values */
-#define FEW_KEYS      8
-#define RDB_STRING    0
-#define RDB_LZF       0xc3
-#define LZF_RATIO_MAX 88
+#define MEMORY_PART  8
+#define COMMANDS_MIN 4 /* the weight of a GETSET, in values */
+#define FEW_KEYS     8
+#define RDB_STRING   0
+#define RDB_LZF      0xc3
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
@@ -119,8 +120,11 @@ static uint64_t replied_bytes(const struct command *cmd, const struct slice *arg
 
 static uint64_t restored_bytes(struct slice payload)
 {
-    bool packed = payload.len > 1 && payload.data[0] == RDB_STRING && payload.data[1] == RDB_LZF;
-    return payload.len * (packed ? LZF_RATIO_MAX : 1);
+    struct rdb_in in = {.ready = payload};
+    if (rdb_read_fixed(&in, 1) != RDB_STRING || rdb_read_fixed(&in, 1) != RDB_LZF)
+        return payload.len;
+    rdb_read_length(&in); /* the packed length */
+    return rdb_read_length(&in);
 }
 
 /* Changes the length of the key that the command writes. `longest`: of all its keys' values.
@@ -211,6 +215,11 @@ uint64_t weight_bytes_max(const struct node *node)
     if (own == 0)
         return UINT64_MAX;
     uint64_t part = smaller(own, smallest != 0 ? smallest : own) / MEMORY_PART >> 20 << 20;
+    const struct settings *s = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
+    if (smallest == 0 && s->source[CONFIG_INDEX_value_bytes_max] != FROM_DEFAULT)
+        part = larger(part, COMMANDS_MIN * (uint64_t)s->value_bytes_max);
+    if (smallest == 0 && s->source[CONFIG_INDEX_multi_bytes_max] != FROM_DEFAULT)
+        part = larger(part, (uint64_t)s->multi_bytes_max);
     return larger(part, COMMANDS_MIN * large_command_bytes_max(node));
 }
 

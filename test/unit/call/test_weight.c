@@ -82,6 +82,33 @@ static void test_weights(void **state)
                      (unsigned long long)weigh(cases[i].commands));
 }
 
+static void test_packed_string_weighs_its_length(void **state)
+{
+    static const uint8_t payload[2000] = {0, 0xc3, 0x47, 0xc0, 0x53, 0x88}; /* 1,984 for 5,000 */
+    const struct slice argv[] = {slice_str("RESTORE"), slice_str("a0"), slice_str("0"),
+                                 slice_make(payload, sizeof(payload))};
+    const struct call_key key = {key_make(argv[1], 0, 1, 0), 1};
+    struct weight w = {.stored = stored, .value_bytes_max = 1000000};
+    weight_add(&w, command_resolve(argv, 4), argv, 4, &key, 1);
+    weight_free(&w);
+    assert_int_equal(weight_bytes(&w), 5000);
+}
+
+static void test_given_settings_raise_a_standalone_limit(void **state)
+{
+    struct settings settings = {.value_bytes_max = 20 << 20, .multi_bytes_max = 100 << 20};
+    MEM_AUTO struct node *node = mem_zalloc(sizeof(*node));
+    node->settings = &settings;
+    node->large.machine_bytes = 256 * MIB;
+    assert_int_equal(weight_bytes_max(node), 32 * MIB);
+    settings.source[CONFIG_INDEX_value_bytes_max] = FROM_FILE;
+    assert_int_equal(weight_bytes_max(node), 80 * MIB);
+    settings.source[CONFIG_INDEX_multi_bytes_max] = FROM_FILE;
+    assert_int_equal(weight_bytes_max(node), 100 * MIB);
+    node->large.smallest_bytes = 256 * MIB;
+    assert_int_equal(weight_bytes_max(node), 32 * MIB);
+}
+
 static void test_limit_follows_machines(void **state)
 {
     struct settings settings = {.cluster_command_bytes_max = 8 << 20};
@@ -101,6 +128,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_weights),
+        cmocka_unit_test(test_packed_string_weighs_its_length),
+        cmocka_unit_test(test_given_settings_raise_a_standalone_limit),
         cmocka_unit_test(test_limit_follows_machines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
