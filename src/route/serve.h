@@ -61,8 +61,8 @@ struct serve_item {
     bool locks;                     /* it is counted in reach_part.locking */
     bool frees, tells, tries_locks; /* of a transaction's step: it unlocks, answers records ... */
     bool scans;                     /* it is counted in reach_part.scans */
-    bool drained; /* it seemed too heavy, and has waited for the entries before it */
-    bool is_long; /* its result was, and found no room (serve_room.c) */
+    uint8_t drains; /* how often it seemed too heavy, and waited for the entries before it */
+    bool is_long;   /* its result was, and found no room (serve_room.c) */
     struct group_proposal proposal;
     struct group_read read;
 };

@@ -108,8 +108,8 @@ static bool begin(struct serve_batch *b, struct front *f)
         i->request.leader = 0;
         i->rows = (struct cold_rows){0};
         i->blocked_us = 0;
-        i->locks = i->frees = i->tells = i->tries_locks = i->scans = i->drained = i->is_long =
-            false;
+        i->locks = i->frees = i->tells = i->tries_locks = i->scans = i->is_long = false;
+        i->drains = 0;
         list_node_init(&i->blocked);
         list_node_init(&i->proposal.link);
         list_node_init(&i->read.link);

@@ -13,7 +13,7 @@
 #define UNREAD_ROUNDS 3
 #define HEAVY_PART    4 /* these are parts of weight_bytes_max() */
 #define REPLIES_PART  8
-#define LOCKED_PART   2
+#define DRAINS        2 /* a note of growth may outlast its entry by one commit */
 
 static void fetch(struct serve_item *i)
 {
@@ -44,26 +44,16 @@ static void refuse_unless_answered(struct serve_item *i, struct group *g)
         refuse(i);
 }
 
-/* A transaction may send a batch of LOCKs to each shard of each member. */
-static uint64_t locked_bytes_max(const struct front *f, uint64_t weight_max)
-{
-    unsigned members;
-    cluster_state_members(f->reach->view->state, &members);
-    uint64_t share = weight_max / LOCKED_PART / ((members > 0 ? members : 1) * f->node->shards);
-    return share > txn_part_bytes_max(f) ? share : txn_part_bytes_max(f);
-}
-
 static bool replies_fit(struct serve_item *i, uint64_t bytes, uint64_t weight_max)
 {
+    static const uint8_t no_holder[MACHINE_TXN_NAME_BYTES + 2];
     struct serve_batch *b = i->batch;
-    if (likely(bytes == 0 || b->promised_bytes == 0))
+    if (likely(bytes == 0 || b->promised_bytes == 0) ||
+        b->promised_bytes + bytes <=
+            (i->tries_locks ? txn_part_bytes_max(b->front) : weight_max / REPLIES_PART))
         return true;
-    bool locks = machine_op_locks(i->request.command.data[1]);
-    if (b->promised_bytes + bytes <=
-        (locks ? locked_bytes_max(b->front, weight_max) : weight_max / REPLIES_PART))
-        return true;
-    if (locks)
-        refuse(i);
+    if (i->tries_locks)
+        serve_answer(i, MACHINE_LOCKED, slice_make(no_holder, sizeof(no_holder)));
     else
         serve_end(i, SERVE_BUSY);
     return false;
@@ -84,8 +74,8 @@ bool serve_weigh(struct serve_item *i, struct group *g, struct machine_weight *r
     bool exceeds = weight_bytes(&w.weight) > most;
     if (unlikely(m->cold.count > 0) && (assumes ? exceeds : !exceeds)) {
         fetch(i);
-    } else if (unlikely(w.unsure || (exceeds && !i->drained))) {
-        i->drained = !w.unsure;
+    } else if (unlikely(w.unsure || (exceeds && i->drains < DRAINS))) {
+        i->drains = w.unsure ? 0 : i->drains + 1;
         i->rounds++;
         serve_move_time(i, g); /* the entries before it may also shorten its values */
     } else if (unlikely(exceeds)) {

@@ -4,7 +4,8 @@
  * - One that no member may apply is refused whole, unless its number was answered before.
  * - A very heavy one takes the slot for large entries (group/group_large.h).
  * - The values that a batch's writes answer with are limited, as those of its reads are. Further
- *   writes are SERVE_BUSY. Further LOCKs are refused, since their coordinator would hold all. */
+ *   writes are SERVE_BUSY. Further LOCKs are answered as if they had met a lock. Their coordinator
+ *   then locks one partition at a time, and so can stop when it holds too much. */
 #pragma once
 
 #include "machine/machine_weight.h"

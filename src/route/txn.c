@@ -275,6 +275,15 @@ static void refuse_limit(struct txn *t, const char *text)
     txn_step_send(t, number_back);
 }
 
+/* The same with a partition's error reply. */
+static void refuse_as(struct txn *t, struct slice reply)
+{
+    char text[512];
+    int len = reply.len > 3 ? (int)reply.len - 3 : 0;
+    snprintf(text, sizeof(text), "%.*s", len, len > 0 ? (const char *)reply.data + 1 : "");
+    refuse_limit(t, text);
+}
+
 static void committed(struct txn *t)
 {
     MEM_AUTO uint16_t *parts = mem_alloc(txn_part_count(t) * sizeof(*parts));
@@ -538,6 +547,9 @@ static void step_back(struct txn *t,
         break_off(t);
     else if (failed != NULL && may_try_as_move(t, failed))
         try_as_move(t);
+    else if (failed != NULL && route_outcome(t->route, failed->item) == ROUTE_REFUSED &&
+             t->overlay.opened.request.number > 0)
+        refuse_as(t, route_result(t->route, failed->item));
     else if (failed != NULL)
         txn_fail_or_again(t, failed);
     else
@@ -609,7 +621,8 @@ static void read_nodes(struct txn *t)
 static void gather(struct txn *t)
 {
     bool nodes = false;
-    if (VALUE_COPIES * t->overlay.key_bytes > weight_bytes_max(t->front->node)) {
+    if (VALUE_COPIES * t->overlay.key_bytes > weight_bytes_max(t->front->node) &&
+        t->overlay.key_bytes > 2 * txn_part_bytes_max(t->front)) { /* any RENAME fits */
         char text[REFUSAL_EXEC_BYTES];
         weight_refusal(t->front->node, false, text);
         refuse_limit(t, text);

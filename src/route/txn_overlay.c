@@ -472,6 +472,7 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
     struct machine *m = o->machine;
     struct run_clock clock = run_clock_make(o->front, false);
     size_t first = result->len;
+    uint64_t others = 2 * overlay_bytes(o->writes) + first; /* the weight of earlier requests */
     m->reply.version = q->version;
     run->rows.weight = (struct reserve_weight){.measures = o->moves_only};
     run->rows.ahead =
@@ -489,8 +490,8 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
             run_exec_aborts(&run->rows.refusal, o->limited && n + 1 < q->commands ? &clock : NULL,
                             o->limited ? result->len - first : 0, o->refusal);
         /* The writes are copied once more, into the steps. */
-        if (!run->stopped &&
-            2 * overlay_bytes(o->writes) + result->len > weight_bytes_max(o->front->node)) {
+        uint64_t all = 2 * overlay_bytes(o->writes) + result->len;
+        if (!run->stopped && all > others && all - others > weight_bytes_max(o->front->node)) {
             weight_refusal(o->front->node, true, o->refusal);
             run->stopped = true;
         }

@@ -422,6 +422,31 @@ static void test_shared_execs(void **state)
     assert_true(one_shared_exec_wins());
 }
 
+/* Each EXEC is within the limit of 4 MiB, but not both together. */
+static void test_shared_execs_are_weighed_apart(void **state)
+{
+    struct client *c = start(14);
+    struct workers w = {0};
+    for (unsigned i = 1; i <= OUTSIDER; i++) {
+        struct client *admin = client_connect(&rig, i);
+        client_expect(admin, "CONFIG SET cluster-command-bytes-max 1mb", "+OK\r\n");
+        host_of(&rig, i)->on.node->large.machine_bytes = 32 << 20;
+        client_free(admin);
+    }
+    workers_ask(&w, ENQUEUE ENQUEUE);
+    say(w.c[0], "LMOVE b c LEFT LEFT\r\n");
+    for (unsigned i = 1; i < WORKERS; i++)
+        say(w.c[i], i % 8 != 0 ? "MULTI\r\nLPUSH b x\r\nSETRANGE {a}0 400000 x\r\nEXEC\r\nPING\r\n"
+                               : "MULTI\r\nLPUSH b x\r\nSETRANGE {c}0 950000 x\r\n"
+                                 "SETRANGE {d}0 950000 x\r\nEXEC\r\nPING\r\n");
+    for (unsigned i = 1; i < WORKERS; i++) {
+        await_pong(w.c[i]);
+        assert_null(strchr(text_of(&w.c[i]->out), '-'));
+    }
+    workers_free(&w);
+    end(c);
+}
+
 /* A script with a long chain of keys is taken out of the shared transaction. One that writes too
  * much fails without affecting the others. */
 static void test_one_holds_up_nobody(void **state)
@@ -683,6 +708,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_pipelined_scripts_share),
         cmocka_unit_test(test_pipelined_scripts_share_on_slow_links),
         cmocka_unit_test(test_shared_execs),
+        cmocka_unit_test(test_shared_execs_are_weighed_apart),
         cmocka_unit_test(test_one_holds_up_nobody),
         cmocka_unit_test(test_pops_get_their_turn),
         cmocka_unit_test(test_faults),

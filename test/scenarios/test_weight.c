@@ -169,10 +169,74 @@ static void test_transaction_is_weighed_as_a_whole(void **state)
     end();
 }
 
+/* Sets a key of that partition to a long value. */
+static void set_long_in(unsigned in, char ret_key[16])
+{
+    char line[64];
+    unsigned n = 0;
+    do
+        snprintf(ret_key, 16, "k%u", n++);
+    while (key_make(slice_str(ret_key), 0, PARTITIONS, 0).partition != in);
+    snprintf(line, sizeof(line), "SETRANGE %s " LAST " x", ret_key);
+    client_expect(client, line, ":900000\r\n");
+}
+
+/* The values exceed what one leader answers at once, and a third of the limit. */
+static void test_rename_of_long_values_fits(void **state)
+{
+    char from[16], to[16], line[64];
+    unsigned pairs = 0;
+    begin(8);
+    for (unsigned i = 1; i <= 3; i++)
+        host_of(&rig, i)->on.node->large.machine_bytes = 32 << 20;
+    for (unsigned a = 0; a < PARTITIONS; a++)
+        for (unsigned b = 0; b < a; b++) {
+            pairs += leader_of(&rig, a) == leader_of(&rig, b);
+            set_long_in(a, from);
+            set_long_in(b, to);
+            snprintf(line, sizeof(line), "RENAME %s %s", from, to);
+            client_expect(client, line, "+OK\r\n");
+        }
+    assert_true(pairs > 0);
+    end();
+}
+
+/* Another client's writes are always under way, so the notes of the deleted keys linger. */
+static void test_deleted_keys_weigh_nothing(void **state)
+{
+    static const char append[] = "APPEND {t}z x\r\n";
+    BUFFER_AUTO struct buffer lines = {0}, exec = {0};
+    struct client *others[32];
+    begin(9);
+    net_set_rates(rig.net, &(struct net_rates){.delay_min_us = 2000, .delay_mean_us = 300});
+    for (unsigned i = 0; i < ARRAY_SIZE(others); i++)
+        others[i] = client_connect(&rig, client->node);
+    for (unsigned i = 0; i < 6; i++)
+        buffer_printf(&lines, "SETRANGE {t}%u " LAST " x\r\nDEL {t}%u\r\n", i, i);
+    buffer_append_str(&exec, "MULTI\r\n");
+    for (unsigned i = 0; i < 6; i++)
+        buffer_printf(&exec, "EXPIRE {t}%u 9\r\n", i);
+    buffer_append_str(&exec, "EXEC\r\n");
+    for (unsigned step = 0; step < 2000; step++) {
+        if (step % 200 == 50)
+            client_send(others[0], (const char *)lines.data, lines.len);
+        if (step % 200 == 53)
+            client_send(client, (const char *)exec.data, exec.len);
+        client_send(others[1 + step % (ARRAY_SIZE(others) - 1)], append, strlen(append));
+        rig_run(&rig, 200);
+    }
+    rig_run(&rig, 500000);
+    assert_true(said("*6\r\n:0\r\n"));
+    assert_false(said(TOO_MUCH));
+    for (unsigned i = 0; i < ARRAY_SIZE(others); i++)
+        client_free(others[i]);
+    end();
+}
+
 /* The first copy has made the repetition too heavy. */
 static void test_numbered_request_is_answered_again(void **state)
 {
-    char session[64];
+    char session[64], key[16], head[128];
     begin(6);
     snprintf(session, sizeof(session), "SESSION %.32s",
              (const char *)client_ask(client, "SESSION NEW", 39).data + 5);
@@ -183,6 +247,17 @@ static void test_numbered_request_is_answered_again(void **state)
     }
     run("MULTI\r\n", "SETRANGE {t}", LAST " x", 6, "REQ 2 EXEC\r\n");
     assert_true(said(TOO_MUCH));
+
+    set_long_in((partition() + 1) % PARTITIONS, key); /* across partitions, a LOCK is refused */
+    snprintf(head, sizeof(head), "MULTI\r\nEXPIRE %s 999\r\nGETRANGE {t}0 0 0\r\n", key);
+    for (unsigned i = 0; i < 2; i++) {
+        run(head, "SETRANGE {t}new", LAST " x", 1, "REQ 3 EXEC\r\n");
+        assert_true(said("*3\r\n:1\r\n"));
+    }
+    run(head, "SETRANGE {t}new", LAST " x", 1, "REQ 4 EXEC\r\n");
+    assert_true(said("is longer than cluster-command-bytes-max\r\n"));
+    client_ask(client, "REQ 5 RECEIPT INCR {t}n", 4); /* so no receipt has to be recalled */
+    assert_true(said("-ERR"));
     end();
 }
 
@@ -214,6 +289,8 @@ int main(void)
         cmocka_unit_test(test_growth_by_a_script_counts),
         cmocka_unit_test(test_heavy_requests_are_refused_whole),
         cmocka_unit_test(test_transaction_is_weighed_as_a_whole),
+        cmocka_unit_test(test_rename_of_long_values_fits),
+        cmocka_unit_test(test_deleted_keys_weigh_nothing),
         cmocka_unit_test(test_numbered_request_is_answered_again),
         cmocka_unit_test(test_short_sets_are_known),
     };
