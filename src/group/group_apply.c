@@ -31,6 +31,7 @@
 #include "group/group_repair.h"
 #include "node/fenced_row.h"
 #include "node/node.h"
+#include "store/engine_limit.h"
 
 #define ENTRY_FORMAT       1
 #define ENTRY_FORMAT_NEWER 2
@@ -274,6 +275,8 @@ void group_need(struct group_apply *apply, const struct key *key)
     }
     rows->done = on_rows;
     apply->missing += cold_rows_ask(rows, g->shard->engine, key);
+    if (unlikely(g->of->keeper == g))
+        engine_fetch_urge(g->shard->engine, key);
 }
 
 static inline int get(struct group_apply *apply, const struct key *key, bool reads,
@@ -569,6 +572,8 @@ void group_apply_ready(struct group *g)
     uint64_t before = g->applied, bytes = 0;
     int st = 0;
     if (unlikely(g->rare != NULL) && (group_snapshot_installing(g) || group_repair_holds(g)))
+        return;
+    if (unlikely(g->pressed) && g->of->keeper != NULL && g->of->keeper != g)
         return;
     while (g->applied < g->commit && g->work->rows.left == 0 && st == 0 && !group_scrub_holds(g)) {
         struct raft_entry entry;

@@ -56,7 +56,7 @@ void group_rows_awaited(struct group *g)
     struct group_large *l = &g->work->large;
     struct engine_stats stats;
     if (g->of->keeper != NULL && g->of->keeper != g) {
-        g->of->pressed = g->pressed = true; /* it has asked for nothing, and looks again soon */
+        g->of->pressed = g->pressed = true; /* it has asked for nothing, and waits for the keeper */
         return;
     }
     engine_stats(g->shard->engine, &stats);

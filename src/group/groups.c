@@ -384,10 +384,10 @@ static void synced(struct groups *gs)
         groups_busy(gs, list_entry(node, struct group_work, sync_link)->group);
 }
 
-/* The table has room again. */
+/* The table has room again, and every group may fetch rows. */
 static void unpress(struct groups *gs)
 {
-    if (!gs->pressed || shard_pressure_status(gs->shard) != 0)
+    if (!gs->pressed || gs->keeper != NULL || shard_pressure_status(gs->shard) != 0)
         return;
     gs->pressed = false;
     for (unsigned i = 0; i < gs->count; i++) {

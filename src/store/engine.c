@@ -52,11 +52,14 @@ void engine_watch_loads(struct engine *e, void (*changed)(void *ctx, int64_t byt
     e->loads = (struct engine_loads){.changed = changed, .ctx = ctx};
 }
 
-static void loads_set(struct engine_loads *l, uint64_t bytes)
+void engine_loads_set(struct engine *e, uint64_t bytes)
 {
+    struct engine_loads *l = &e->loads;
     uint64_t told_bytes = bytes >> LOADS_STEP_BITS << LOADS_STEP_BITS;
     if (told_bytes != l->told_bytes && l->changed != NULL)
         l->changed(l->ctx, (int64_t)(told_bytes - l->told_bytes));
+    if (told_bytes != l->told_bytes && e->all_loaded != NULL)
+        __atomic_add_fetch(e->all_loaded, told_bytes - l->told_bytes, __ATOMIC_RELAXED);
     l->bytes = bytes;
     l->told_bytes = told_bytes;
 }
@@ -65,10 +68,10 @@ void engine_fill(struct engine *e, const struct key *key, const struct record *r
 {
     if (record != NULL && record_is_header(record))
         hash_filter_add(&e->cold_keys, key->hash);
-    if (!table_fill_read(e->table, key, record) || record == NULL)
-        return;
-    engine_filled(e, key, record);
-    loads_set(&e->loads, e->loads.bytes + (record_is_header(record) ? 0 : record->value.len));
+    else if (record != NULL)
+        engine_loads_set(e, e->loads.bytes + record->value.len);
+    if (table_fill_read(e->table, key, record) && record != NULL)
+        engine_filled(e, key, record);
 }
 
 void engine_filled(struct engine *e, const struct key *key, const struct record *record)
@@ -138,10 +141,6 @@ static int get_cold(struct engine *e, const struct key *key)
     e->counted.tier_reads_inline++;
     if (key->header_only)
         engine_cut_to_header(&record);
-    if (e->all_loaded != NULL && !record_is_header(&record)) {
-        e->loaded_bytes += record.value.len;
-        __atomic_add_fetch(e->all_loaded, record.value.len, __ATOMIC_RELAXED);
-    }
     engine_fill(e, key, &record);
     return 0;
 }
@@ -283,12 +282,8 @@ bool engine_turn(struct engine *e, uint64_t lsn, uint64_t now_ms)
         e->now_ms = now_ms;
     engine_memory_turn(e);
     bool more = table_step(e->table, ENGINE_STEP_ROWS);
-    if (unlikely((e->loaded_bytes | e->taken_bytes) != 0))
+    if (unlikely((e->loads.bytes | e->taken_bytes) != 0))
         engine_loads_turn(e);
-    if (unlikely(e->loads.bytes != 0)) {
-        uint64_t excess = table_cache_excess(e->table);
-        loads_set(&e->loads, excess < e->loads.bytes ? excess : e->loads.bytes);
-    }
     engine_memory_ahead(e);
     engine_expire_turn(e);
     engine_drops_turn(e);

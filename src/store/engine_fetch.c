@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "store/engine_ahead.h"
+#include "store/engine_limit.h"
 #include "store/engine_private.h"
 #include "store/tier_damage.h"
 
@@ -31,6 +32,7 @@ struct fetch {
     bool ahead;           /* begun by engine_fetch_ahead() */
     bool is_long;
     bool put_off; /* it has not been read: holds_too_much() */
+    bool urged;   /* engine_fetch_urge(); such fetches lead fetches_put_off. Atomic */
     int st;
 };
 
@@ -84,7 +86,7 @@ static void fetch_run(struct work *work)
 {
     struct fetch *f = container_of(work, struct fetch, work);
     struct tier *tier = f->engine->tier;
-    f->put_off = holds_too_much(f->engine);
+    f->put_off = !__atomic_load_n(&f->urged, __ATOMIC_RELAXED) && holds_too_much(f->engine);
     if (f->put_off)
         return;
     f->is_long = f->ahead && __atomic_load_n(&f->engine->met_long_row, __ATOMIC_RELAXED);
@@ -133,18 +135,37 @@ static bool fetch_again(struct fetch *f)
         return false;
     for (struct list_node *node; (node = list_pop_front(&f->waits)) != NULL;)
         engine_fetch(f->engine, &f->key, list_entry(node, struct engine_wait, link));
+    if (f->urged)
+        engine_fetch_urge(f->engine, &f->key);
     return true;
 }
 
 static void hand_over(struct engine *e)
 {
-    while (e->fetches_running < ENGINE_FETCHES_MAX && !holds_too_much(e)) {
-        struct list_node *node = list_pop_front(&e->fetches_put_off);
-        if (node == NULL && (node = list_pop_front(&e->fetches_waiting)) == NULL)
+    while (e->fetches_running < ENGINE_FETCHES_MAX) {
+        struct list_head *from =
+            list_empty(&e->fetches_put_off) ? &e->fetches_waiting : &e->fetches_put_off;
+        struct fetch *f =
+            list_empty(from) ? NULL : list_entry(list_first(from), struct fetch, link);
+        if (f == NULL || (!f->urged && holds_too_much(e)))
             return;
+        list_remove(&f->link);
         e->fetches_running++;
-        engine_submit(e, &list_entry(node, struct fetch, link)->work);
+        engine_submit(e, &f->work);
     }
+}
+
+void engine_fetch_urge(struct engine *e, const struct key *key)
+{
+    struct fetch *f = map_get(e->fetches, key_name(e, key));
+    if (f == NULL)
+        return;
+    __atomic_store_n(&f->urged, true, __ATOMIC_RELAXED);
+    if (!list_linked(&f->link)) /* a read thread has it */
+        return;
+    list_remove(&f->link);
+    list_push_front(&e->fetches_put_off, &f->link);
+    hand_over(e);
 }
 
 /* A turn may load more than one step evicts. What is left still counts. */
@@ -154,10 +175,7 @@ void engine_loads_turn(struct engine *e)
     uint64_t taken = e->taken_bytes < excess ? e->taken_bytes : excess;
     __atomic_sub_fetch(&e->fetched_bytes, e->taken_bytes - taken, __ATOMIC_RELAXED);
     e->taken_bytes = taken;
-    if (e->loaded_bytes > excess) {
-        __atomic_sub_fetch(e->all_loaded, e->loaded_bytes - excess, __ATOMIC_RELAXED);
-        e->loaded_bytes = excess;
-    }
+    engine_loads_set(e, excess < e->loads.bytes ? excess : e->loads.bytes);
     hand_over(e);
 }
 
@@ -169,7 +187,7 @@ static void fetch_finished(struct work *work)
     e->works--;
     e->fetches_running--;
     if (f->put_off) {
-        list_push_back(&e->fetches_put_off, &f->link);
+        (f->urged ? list_push_front : list_push_back)(&e->fetches_put_off, &f->link);
         hand_over(e);
         return;
     }

@@ -100,6 +100,8 @@ void engine_cache_recall(struct engine *e, unsigned rounds)
 void engine_limit_loads(struct engine *e, struct engine *first, uint64_t bytes)
 {
     CHECK(e->all_loaded == NULL || e->all_loaded == &first->all_loaded_bytes);
+    if (e->all_loaded == NULL)
+        __atomic_add_fetch(&first->all_loaded_bytes, e->loads.told_bytes, __ATOMIC_RELAXED);
     e->all_loaded = &first->all_loaded_bytes;
     __atomic_store_n(&e->load_bytes_max, bytes, __ATOMIC_RELAXED);
 }

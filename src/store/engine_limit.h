@@ -29,10 +29,13 @@ void engine_cache_yield(struct engine *e, uint64_t bytes);
 /* Call when a command has fetched its rows `rounds` times in vain. After a few, both loans are void
  * for some seconds, so that no command is refused because of them. */
 void engine_cache_recall(struct engine *e, unsigned rounds);
-/* Nothing is evicted within a turn. So once the inline reads of all shards have loaded this much,
+/* Nothing is evicted within a turn. So once the reads of all shards have loaded this much,
  * further rows are ST_COLD until the caches have made room. Fetches wait likewise at a quarter of
  * it. The engine of the first shard keeps the count. Without this call there is no limit. */
 void engine_limit_loads(struct engine *e, struct engine *first, uint64_t bytes);
+/* Exempts the key's fetch, if any, from that limit. A caller of engine_cache_keep() must do so for
+ * each row that it waits for, since no room is made meanwhile. */
+void engine_fetch_urge(struct engine *e, const struct key *key);
 /* changed() gets the growth of the rows that reads have loaded and that no turn has made room for
  * yet. It is called on the engine's thread, in steps of 64 KiB or more. */
 void engine_watch_loads(struct engine *e, void (*changed)(void *ctx, int64_t bytes), void *ctx);

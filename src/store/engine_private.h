@@ -253,10 +253,9 @@ struct engine {
     uint64_t ahead_from_ms;    /* nothing is read ahead before this time */
     bool met_long_row;         /* atomic: read threads skip the fetches ahead that are queued */
     uint64_t load_bytes_max;   /* engine_limit_loads(); 0: no limit */
-    uint64_t loaded_bytes;     /* by inline reads, until there is room for it */
-    uint64_t *all_loaded;      /* the sum of all shards'; NULL: not counted. Atomic */
+    uint64_t *all_loaded;      /* all shards' loads.told_bytes; NULL: not counted. Atomic */
     uint64_t all_loaded_bytes; /* that sum, in the first shard's engine */
-    uint64_t fetched_bytes;    /* the same by fetches. Atomic */
+    uint64_t fetched_bytes;    /* read by fetches, until there is room for it. Atomic */
     uint64_t taken_bytes;      /* of those, what is in the cache */
     struct list_head fetches_put_off; /* by a read thread, for fetched_bytes; they go first */
     uint64_t cold_hash; /* of the key whose read was answered by ST_COLD last; 0: none */
@@ -346,6 +345,7 @@ static inline bool engine_cut_to_header(struct record *record)
     return true;
 }
 
+void engine_loads_set(struct engine *e, uint64_t bytes);
 void engine_loads_turn(struct engine *e);
 void engine_submit(struct engine *e, struct work *work);
 /* What the tier has under the key, NULL: nothing, unless the table knows more. For who reads it. */

@@ -111,7 +111,8 @@ static bool cache_over(const struct table *t)
 
 uint64_t table_cache_excess(const struct table *t)
 {
-    return cache_over(t) ? t->small.bytes + t->main.bytes - t->cache_bytes : 0;
+    uint64_t bytes = t->small.bytes + t->main.bytes;
+    return bytes > t->cache_bytes ? bytes - t->cache_bytes : 0;
 }
 
 bool table_cache_room(const struct table *t, uint64_t bytes)

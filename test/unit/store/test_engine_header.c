@@ -135,6 +135,39 @@ static void test_loads_of_a_turn_are_limited(void **state)
     finish(&f);
 }
 
+static void test_only_urged_rows_are_loaded_while_rows_are_kept(void **state)
+{
+    char name[2] = "";
+    struct waiter other = {.wait.done = woken}, keeper = {.wait.done = woken};
+    struct fixture f;
+    start(&f, false);
+    for (name[0] = '0'; name[0] <= 'z'; name[0]++)
+        put_value(&f, name, long_value(), 0);
+    chill(&f);
+    engine_resize(f.e, 1 << 20, 1, false);
+    engine_limit_loads(f.e, f.e, LONG_BYTES);
+    engine_cache_keep(f.e, true);
+    const struct key last = key_in(SPACE, "z");
+    for (name[0] = '0'; name[0] < 'z'; name[0]++) {
+        const struct key next = key_in(SPACE, name);
+        other.calls = 0;
+        engine_fetch(f.e, &next, &other.wait);
+        turns_and_work(&f);
+        if (other.calls == 0)
+            break;
+    }
+    assert_int_equal(other.calls, 0);
+    engine_fetch(f.e, &last, &keeper.wait);
+    engine_fetch_urge(f.e, &last);
+    turns_and_work(&f);
+    assert_int_equal(keeper.calls, 1);
+    assert_int_equal(other.calls, 0);
+    engine_cache_keep(f.e, false);
+    turns_and_work(&f);
+    assert_int_equal(other.calls, 1);
+    finish(&f);
+}
+
 static void test_only_long_strings_are_cut(void **state)
 {
     struct fixture f;
@@ -290,6 +323,7 @@ int main(void)
         cmocka_unit_test(test_header_is_cold_to_other_reads),
         cmocka_unit_test(test_inline_reads),
         cmocka_unit_test(test_loads_of_a_turn_are_limited),
+        cmocka_unit_test(test_only_urged_rows_are_loaded_while_rows_are_kept),
         cmocka_unit_test(test_only_long_strings_are_cut),
         cmocka_unit_test(test_reader_joins_a_header_fetch),
         cmocka_unit_test(test_read_ahead_joins_a_header_fetch),
