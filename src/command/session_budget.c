@@ -122,11 +122,17 @@ bool session_budget_delays(struct session *s, uint64_t bytes)
     return true;
 }
 
+/* A result that fills the budget by itself would be dropped each time, unless it overdraws. */
+static bool fits(const struct budget *b, uint64_t bytes)
+{
+    return budget_used(b) + metrics_read(&b->bytes[BUDGET_RESERVED]) + bytes <= budget_limit(b);
+}
+
 static bool may_go_on(struct session *s, uint64_t now_us)
 {
     struct session_budget *q = &s->budget;
     struct large_slot *overdraft = &s->front->node->large.overdraft;
-    if (q->overdraws || !budget_is_promised(budget_of(s))) {
+    if (q->overdraws || fits(budget_of(s), q->wanted_bytes)) {
         large_slot_leave(overdraft, q->since_us);
         return true;
     }

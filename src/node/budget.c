@@ -45,14 +45,20 @@ uint64_t budget_memory(const struct budget *b)
            load(&b->bytes[BUDGET_UNREAD]);
 }
 
+/* Loaded rows have their own wait. A command's own rows must not keep its reply out. */
+static uint64_t made_bytes(const struct budget *b)
+{
+    return load(&b->bytes[BUDGET_HELD]) + load(&b->bytes[BUDGET_SERVED]);
+}
+
 bool budget_is_full(const struct budget *b)
 {
-    return budget_used(b) > budget_limit(b);
+    return made_bytes(b) > budget_limit(b);
 }
 
 bool budget_is_promised(const struct budget *b)
 {
-    return budget_used(b) + load(&b->bytes[BUDGET_RESERVED]) > budget_limit(b);
+    return made_bytes(b) + load(&b->bytes[BUDGET_RESERVED]) > budget_limit(b);
 }
 
 bool budget_fills_quarter(const struct budget *b, enum budget_use use)

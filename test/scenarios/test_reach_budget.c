@@ -104,6 +104,20 @@ static void test_pipelines_stay_within(void **state)
     end();
 }
 
+static void test_reply_beyond_the_budget(void **state)
+{
+    start(36);
+    for (unsigned node = 1; node <= 4; node++) {
+        struct client *c = client_connect(&rig, node);
+        client_expect(c, "SETRANGE {t}huge 1999999 x", ":2000000\r\n");
+        size_t bytes = strlen(":2000000\r\n$2000000\r\n\r\n") + 2000000;
+        /* Behind a write, the read takes a route also at its leader. */
+        assert_int_equal(client_ask(c, "SETRANGE {t}huge 0 x\r\nGET {t}huge", bytes).len, bytes);
+        client_free(c);
+    }
+    end();
+}
+
 /* Its result can't be dropped, since it would see the write when it is sent again. */
 static void test_read_stays_before_write(void **state)
 {
@@ -180,6 +194,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_long_replies_wait),
         cmocka_unit_test(test_pipelines_stay_within),
+        cmocka_unit_test(test_reply_beyond_the_budget),
         cmocka_unit_test(test_read_stays_before_write),
         cmocka_unit_test(test_long_requests_take_turns),
         cmocka_unit_test(test_what_never_fits_is_refused),
