@@ -362,6 +362,8 @@ static __attribute__((noinline)) bool call_within_budget(struct session *s, stru
     uint64_t wanted = awaits_cache ? 0 : session_budget_call(c, session_budget_admits(s));
     if (!awaits_cache && wanted == 0)
         return true;
+    if (wanted != 0 && s->fetch_rounds > 1) /* rounds that a wait wastes don't count */
+        s->fetch_rounds = 1;
     if (gather_first(s))
         return false;
     if (awaits_cache)

@@ -63,6 +63,7 @@ static bool take_replies(struct gather *g)
     s->reply.muted = muted;
     if (unlikely(s->budget.active ||
                  reply_pending(&s->reply) > g->front->node->large.budget.small_bytes)) {
+        s->budget.granted &= s->reply.written == start;
         session_budget_reserve(s, 0);
         session_budget_count(s);
     }

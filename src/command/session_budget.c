@@ -8,7 +8,9 @@
 #include "command/dispatch.h"
 #include "command/gather.h"
 #include "command/pending.h"
+#include "command/pubsub/notices.h"
 #include "command/stats/limit_errors.h"
+#include "command/stats/timing.h"
 
 #define COPIES_ALONE   2 /* of a request: as read, and in the log's batch */
 #define COPIES_CLUSTER 4 /* as read, and in an entry and two frames; routes count their own */
@@ -105,7 +107,6 @@ void session_budget_wait(struct session *s, uint64_t bytes)
         q->since_us = q->overdraws ? q->since_us : front_now_us(f);
         (q->overdraws ? list_push_front : list_push_back)(&f->budget_waiters, &q->link);
     }
-    q->granted = false;
     q->wanted_bytes = bytes;
     session_budget_reserve(s, 0);
     if (s->gather == NULL)
@@ -122,17 +123,19 @@ bool session_budget_delays(struct session *s, uint64_t bytes)
     return true;
 }
 
-/* A result that fills the budget by itself would be dropped each time, unless it overdraws. */
-static bool fits(const struct budget *b, uint64_t bytes)
+/* A result that fills the budget by itself would be dropped each time, unless it overdraws. So a
+ * session whose last grant brought no reply needs the overdraft, or a budget that is not tight. */
+static bool fits(const struct budget *b, const struct session_budget *q)
 {
-    return budget_used(b) + metrics_read(&b->bytes[BUDGET_RESERVED]) + bytes <= budget_limit(b);
+    return budget_used(b) + metrics_read(&b->bytes[BUDGET_RESERVED]) + q->wanted_bytes <=
+           (q->granted ? metrics_read(&b->tight_bytes) : budget_limit(b));
 }
 
 static bool may_go_on(struct session *s, uint64_t now_us)
 {
     struct session_budget *q = &s->budget;
     struct large_slot *overdraft = &s->front->node->large.overdraft;
-    if (q->overdraws || fits(budget_of(s), q->wanted_bytes)) {
+    if (q->overdraws || fits(budget_of(s), q)) {
         large_slot_leave(overdraft, q->since_us);
         return true;
     }
@@ -160,12 +163,10 @@ void session_budget_wake(struct front *f)
     }
     while ((node = list_pop_front(&going)) != NULL) {
         struct session *s = list_entry(node, struct session, budget.link);
-        if (s->gather == NULL) {
+        if (s->gather == NULL)
             session_wake(s);
-            continue;
-        }
-        s->budget.granted = false;
-        s->gather->ops->resume(s->gather);
+        else
+            s->gather->ops->resume(s->gather);
     }
 }
 
@@ -197,13 +198,18 @@ static enum session_state refuse_request(struct session *s)
     return SESSION_CLOSING;
 }
 
+static unsigned copies(const struct session *s)
+{
+    return s->front->clustered ? COPIES_CLUSTER : COPIES_ALONE;
+}
+
 /* The session wants more input. */
 static enum session_state admit_input(struct session *s)
 {
     struct session_budget *q = &s->budget;
     uint64_t arrived = multi_bytes(s) + resp_incomplete_bytes(&s->resp);
     uint64_t known = arrived + resp_awaited_bytes(&s->resp);
-    uint64_t bytes = known * (s->front->clustered ? COPIES_CLUSTER : COPIES_ALONE);
+    uint64_t bytes = known * copies(s);
     if (arrived < q->arrived_bytes / 2) { /* the next request of a pipeline queues again */
         q->input_bytes = 0;
         session_budget_count(s);
@@ -223,6 +229,12 @@ static enum session_state admit_input(struct session *s)
     return SESSION_IDLE;
 }
 
+static void overdraft_lapse(struct session *s)
+{
+    if (budget_memory(budget_of(s)) < machine_part(s, CEILING_PART))
+        overdraft_end(s);
+}
+
 enum session_state session_budget_step(struct session *s, enum session_state state)
 {
     struct session_budget *q = &s->budget;
@@ -231,11 +243,17 @@ enum session_state session_budget_step(struct session *s, enum session_state sta
     if (blocks(s) || (s->wait != WAIT_FORWARD && s->wait != WAIT_PENDING && s->wait != WAIT_FETCH))
         session_budget_reserve(s, 0);
     /* A command that fetches rows or waits for shards has not used its turn yet. */
-    q->granted &=
-        (s->wait == WAIT_FETCH || s->wait == WAIT_HOLD || s->wait == WAIT_PENDING) && !blocks(s);
+    bool goes_on = s->wait == WAIT_FETCH || s->wait == WAIT_HOLD || s->wait == WAIT_PENDING;
+    q->granted &= (goes_on && !blocks(s)) || list_linked(&q->link);
+    if (s->wait == WAIT_PAUSE && q->input_bytes > q->arrived_bytes) { /* no copies are made yet */
+        uint64_t known = q->input_bytes / copies(s);
+        q->input_bytes = q->arrived_bytes = known > q->arrived_bytes ? known : q->arrived_bytes;
+    }
     if (blocks(s) || state == SESSION_CLOSING)
         q->input_bytes = 0;
     session_budget_count(s);
+    if (s->wait == WAIT_PAUSE)
+        overdraft_lapse(s);
     return state;
 }
 
@@ -248,9 +266,8 @@ void session_budget_tick(struct session *s, uint64_t now_us)
         q->input_bytes > q->arrived_bytes)
         q->input_bytes = q->arrived_bytes; /* the rest of the request may never come */
     session_budget_count(s);
-    if (q->overdraws && now_us - q->since_us > LAPSE_US &&
-        budget_memory(budget_of(s)) < machine_part(s, CEILING_PART))
-        overdraft_end(s);
+    if (q->overdraws && now_us - q->since_us > LAPSE_US)
+        overdraft_lapse(s);
 }
 
 /* --- commands that run here --- */
@@ -267,23 +284,32 @@ bool session_budget_awaits_cache(const struct call *c, bool fetched)
                                              metrics_read(&large->machine_bytes) / FETCHED_PART);
 }
 
-/* Returns false if the reply was long, and is dropped. */
-static bool try_read(struct call *c, uint64_t small_bytes)
+/* Drops a long reply, and then sets ST_LIMIT. */
+static void read_if_short(struct call *c)
 {
+    uint64_t small_bytes = c->node->large.budget.small_bytes;
     struct reply *reply = c->reply;
     struct reply_mark mark = reply_mark(reply);
     struct call_counts counts = call_counts(c);
-    size_t noted = notices_mark(c->notices);
     uint64_t pending_max = reply->pending_max;
     reply->pending_max = reply_pending(reply) + small_bytes;
-    dispatch_call(c);
+    timing_run(c);
     reply->pending_max = pending_max;
     if (c->status != 0 || c->parked ||
         (!reply->exceeded && (c->errors > 0 || reply->written - mark.written <= small_bytes)))
-        return true;
+        return;
     reply_truncate(reply, mark);
-    notices_cut(c->notices, noted);
     call_counts_undo(c, counts);
+    c->status = ST_LIMIT;
+}
+
+/* Returns false if the read is dropped, with its events. */
+static bool try_read(struct call *c)
+{
+    c->notices != NULL ? notices_run(c, read_if_short) : read_if_short(c);
+    if (c->status != ST_LIMIT)
+        return true;
+    c->status = 0;
     return false;
 }
 
@@ -297,7 +323,7 @@ uint64_t session_budget_call(struct call *c, bool admitted)
     if (admitted || (!reads && !is_long) ||
         (c->key_count == 0 && c->command->does != DO_exec && !(c->command->flags & CMD_SCRIPT)))
         dispatch_call(c);
-    else if (!reads || !try_read(c, small_bytes))
+    else if (!reads || !try_read(c))
         return is_long ? stats->reply_bytes : small_bytes + 1;
     if (c->status == 0)
         command_stats_replied(stats, c->reply->written - start);

@@ -4,6 +4,8 @@
  * An item is deferred if its leader's batch had its share of results, or if the node's budget has
  * no room for its result. It was surely not applied, or is a read, so it keeps its order like any
  * item that is sent again. Its wait counts against no timeout. */
+#include <stdio.h>
+
 #include "command/front_state.h"
 #include "route/route_private.h"
 
@@ -110,17 +112,35 @@ uint64_t route_release(struct route *r, unsigned taken)
     return r->dropped_bytes;
 }
 
+/* Only one command has results among the first `needed` items, since earlier ones were released. */
+static void refuse_long_reply(struct route *r, unsigned needed, uint64_t most)
+{
+    char text[sizeof(LARGE_REPLY_TEXT) + 16];
+    uint64_t bytes = 0;
+    for (unsigned n = 0; n < needed; n++)
+        bytes += route_item_of(r, n)->request.result_len;
+    if (bytes <= most)
+        return;
+    snprintf(text, sizeof(text), "-" LARGE_REPLY_TEXT "\r\n", (unsigned)(most >> 20));
+    for (struct route_item *i = route_item_of(r, 0); i < route_item_of(r, needed); i++)
+        if (i->state == ITEM_WAITS && !i->request.write)
+            route_item_refuse(r, i, text);
+}
+
 bool route_resume(struct route *r, unsigned needed)
 {
     unsigned count = route_item_count(r);
-    uint64_t ahead_bytes = large_reply_bytes_max(r->reach->front->node, true) / AHEAD_PART;
-    bool hoards = r->results.len > ahead_bytes || budget_is_full(budget_of(r));
+    uint64_t most = large_reply_bytes_max(r->reach->front->node, true);
+    bool hoards = r->results.len > most / AHEAD_PART || budget_is_full(budget_of(r));
     CHECK(r->over);
     r->held_back = hoards ? count - needed : 0;
-    for (unsigned n = 0; n < count; n++)
-        route_item_of(r, n)->deferred = n >= count - r->held_back;
     r->pausing = false;
     r->dropped_bytes = r->hurry_us = 0;
     route_set_due(r);
+    for (unsigned n = 0; n < count; n++) {
+        route_item_of(r, n)->deferred = n >= count - r->held_back;
+        route_item_of(r, n)->request.index_due_us = r->due_us - REACH_LAG_US;
+    }
+    refuse_long_reply(r, needed, most);
     return route_begin(r);
 }

@@ -1,6 +1,5 @@
 /* Sends the requests of a route in rounds: finds the target of each one that waits, keeps the order
  * within a partition, and makes one part for each shard or node. route.c has the rules. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -35,15 +34,8 @@ void route_item_refuse(struct route *r, struct route_item *i, const char *reply)
 /* Whether the item was refused, because the results that can't be handed over are too long. */
 static bool results_refuse(struct route *r, struct route_item *i)
 {
-    char text[sizeof(LARGE_REPLY_TEXT) + 16];
-    uint64_t most = r->may_pause ? large_reply_bytes_max(r->reach->front->node, true) : UINT64_MAX;
-    if (!i->request.write && r->results.len > most && most < RESULT_BYTES_MAX) {
-        snprintf(text, sizeof(text), "-" LARGE_REPLY_TEXT "\r\n", (unsigned)(most >> 20));
-        route_item_refuse(r, i, text);
-    } else if (r->results.len > RESULT_BYTES_MAX &&
-               (!i->request.write || (r->queues && !i->unsure))) {
+    if (r->results.len > RESULT_BYTES_MAX && (!i->request.write || (r->queues && !i->unsure)))
         route_item_refuse(r, i, too_many_results);
-    }
     return i->state == ITEM_ENDED;
 }
 

@@ -598,7 +598,10 @@ static void item_look(struct serve_item *i, struct group *g)
     if (serve_lacks_room(i) || serve_scan(i, g) || serve_rests(i, g))
         return;
     struct serve_batch *b = i->batch;
-    size_t at = b->results.len;
+    struct shard *shard = b->front->shard;
+    struct shard_metrics *m = &shard->node->metrics[shard->id];
+    struct call_counts counts = {m->keyspace_hits, m->keyspace_misses};
+    size_t at = b->results.len, noted = notices_mark(shard->notices);
     enum machine_outcome outcome = serve_run_read(i, g, false);
     if (outcome == MACHINE_LOCKED) {
         struct machine_txn holder;
@@ -632,8 +635,11 @@ static void item_look(struct serve_item *i, struct group *g)
         return;
     }
     if (outcome != MACHINE_COLD) {
-        if (serve_drops_result(i, at))
+        if (serve_drops_result(i, at)) {
+            notices_cut(shard->notices, noted);
+            call_counts_undo(&(struct call){.node = shard->node, .shard = shard}, counts);
             return;
+        }
         i->request.result_at = at;
         i->request.result_len = b->results.len - at;
         serve_end(i, SERVE_DONE);

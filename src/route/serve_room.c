@@ -5,9 +5,11 @@
  * It does not wait while it holds results back, so batches never wait for each other. Nor does a
  * transaction that has locks wait for other batches. */
 #include "route/serve_private.h"
+#include "wire/version.h"
 
-#define LINK_PART      8 /* of the budget */
-#define LINK_BYTES_MAX (UINT64_C(64) << 20)
+#define LINK_PART       8 /* of the budget */
+#define LINK_BYTES_MAX  (UINT64_C(64) << 20)
+#define OLD_SHARE_BYTES (16u << 20)
 
 static const struct machine_txn nobody;
 
@@ -21,9 +23,17 @@ static bool holds_results(const struct serve_batch *b)
     return b->counted_bytes != 0;
 }
 
+/* Builds without WIRE_FEATURE_REPAIR can't pause. Each SERVE_BUSY costs them a retry's delay, all
+ * within one timeout. */
+static uint64_t share_of(const struct serve_batch *b)
+{
+    bool pauses = b->asker == 0 || (b->front->reach->features >> WIRE_FEATURE_REPAIR & 1);
+    return pauses ? budget_share(budget_of(b)) : OLD_SHARE_BYTES;
+}
+
 bool serve_has_share(const struct serve_batch *b)
 {
-    return unlikely(holds_results(b)) && (b->results.len > budget_share(budget_of(b)) ||
+    return unlikely(holds_results(b)) && (b->results.len > share_of(b) ||
                                           (b->asker == 0 && b->results.len > b->front->part_bytes));
 }
 

@@ -1,5 +1,7 @@
 /* The node's budget for requests and replies in flight (node/budget.h). */
+#include "command/front_state.h"
 #include "reach_rig.h"
+#include "route/reach.h"
 
 #define VALUE_BYTES 100000
 #define REPLY_BYTES (VALUE_BYTES + sizeof("$100000\r\n\r\n") - 1)
@@ -189,6 +191,111 @@ static void test_what_never_fits_is_refused(void **state)
     end();
 }
 
+/* The results that wait behind a command's don't count as its reply. */
+static void test_others_results_refuse_nothing(void **state)
+{
+    BUFFER_AUTO struct buffer lines = {0};
+    rig_start(&rig, 37, 4, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 4);
+    for (int key = 'a'; key <= 'p'; key++) {
+        char line[32];
+        snprintf(line, sizeof(line), "SETRANGE %c 3999999 x", key);
+        client_expect(c, line, ":4000000\r\n");
+        buffer_printf(&lines, "%sGET %c\r\nGET %c", key == 'a' ? "" : "\r\n", key, key);
+    }
+    buffer_append_u8(&lines, 0);
+    for (unsigned i = 1; i <= 3; i++)
+        budget_resize(&large_of(i)->budget, 256 << 20);
+    large_of(4)->machine_bytes = 64 << 20;
+    size_t bytes = 32 * (4000000 + strlen("$4000000\r\n\r\n"));
+    assert_int_equal(client_ask(c, (const char *)lines.data, bytes).len, bytes);
+    client_free(c);
+    end();
+}
+
+/* They wait 10 ms after each share, and have one timeout for all. */
+static void test_older_askers_get_long_shares(void **state)
+{
+    start(38);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "GET {t}short", "$1\r\ns\r\n");
+    for (unsigned i = 1; i <= 3; i++)
+        host_of(&rig, i)->front->reach->features &= ~(UINT64_C(1) << WIRE_FEATURE_REPAIR);
+    uint64_t asks = host_of(&rig, 4)->front->reach->rpc_last;
+    client_ask(c, "GET {t}long\r\nGET {t}long\r\nGET {t}long", 3 * REPLY_BYTES);
+    assert_int_equal(c->out.len, 3 * REPLY_BYTES);
+    assert_int_equal(host_of(&rig, 4)->front->reach->rpc_last, asks + 1);
+    client_free(c);
+    end();
+}
+
+/* The leader drops the result, or the session at the leader its reply. */
+static void test_dropped_read_counts_once(void **state)
+{
+    static const char event[] =
+        "*3\r\n$7\r\nmessage\r\n$22\r\n__keyevent@0__:keymiss\r\n$4\r\n{t}x\r\n";
+    start(39);
+    struct client *listener = client_connect(&rig, 4);
+    client_expect(listener, "CONFIG SET notify-keyspace-events Em", "+OK\r\n");
+    for (unsigned node = 1; node <= 3; node++) {
+        struct client *c = client_connect(&rig, node);
+        client_expect(c, "CONFIG SET notify-keyspace-events Em", "+OK\r\n");
+        client_free(c);
+    }
+    client_ask(listener, "SUBSCRIBE __keyevent@0__:keymiss", 1);
+    rig_run(&rig, 1000000);
+    for (unsigned node = 1; node <= 4; node++) {
+        struct client *c = client_connect(&rig, node);
+        client_expect(c, "GET {t}short", "$1\r\ns\r\n");
+        buffer_clear(&listener->out);
+        for (unsigned i = 1; i <= 3; i++) {
+            fill(i);
+            budget_add(&large_of(i)->budget, BUDGET_SERVED, LIMIT_BYTES);
+        }
+        send_text(c, "MGET {t}x {t}long\r\n");
+        rig_run(&rig, 100000);
+        assert_int_equal(c->out.len, 0);
+        for (unsigned i = 1; i <= 3; i++) {
+            unfill(i);
+            budget_add(&large_of(i)->budget, BUDGET_SERVED, -(int64_t)LIMIT_BYTES);
+        }
+        rig_run(&rig, 100000);
+        assert_int_equal(c->out.len, REPLY_BYTES + strlen("*2\r\n$-1\r\n"));
+        assert_int_equal(listener->out.len, strlen(event));
+        client_free(c);
+    }
+    client_free(listener);
+    end();
+}
+
+static void test_paused_write_holds_only_itself(void **state)
+{
+    static char value[300001];
+    memset(value, 'v', 300000);
+    start(40);
+    struct client *c = client_connect(&rig, 1), *other = client_connect(&rig, 1);
+    client_expect(other, "CLIENT PAUSE 60000 WRITE", "+OK\r\n");
+    fill(1);
+    send_text(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$300000\r\n");
+    rig_run(&rig, 10000);
+    large_slot_give(&large_of(1)->overdraft);
+    rig_run(&rig, 10000);
+    assert_true(large_of(1)->overdraft.taken);
+    budget_add(&large_of(1)->budget, BUDGET_HELD, -(int64_t)(2 * LIMIT_BYTES));
+    send_text(c, value);
+    send_text(c, "\r\n");
+    rig_run(&rig, 10000);
+    assert_false(large_of(1)->overdraft.taken);
+    assert_in_range(budget_used(&large_of(1)->budget), 300000, 301000);
+    client_expect(other, "CLIENT UNPAUSE", "+OK\r\n");
+    rig_run(&rig, 500000);
+    assert_true(reply_begins(buffer_slice(&c->out), "+OK"));
+    client_free(c);
+    client_free(other);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -198,6 +305,10 @@ int main(void)
         cmocka_unit_test(test_read_stays_before_write),
         cmocka_unit_test(test_long_requests_take_turns),
         cmocka_unit_test(test_what_never_fits_is_refused),
+        cmocka_unit_test(test_others_results_refuse_nothing),
+        cmocka_unit_test(test_older_askers_get_long_shares),
+        cmocka_unit_test(test_dropped_read_counts_once),
+        cmocka_unit_test(test_paused_write_holds_only_itself),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
