@@ -230,24 +230,25 @@ static void test_older_askers_get_long_shares(void **state)
     end();
 }
 
-/* The leader drops the result, or the session at the leader its reply. */
+/* The leader drops the result, and reads again. */
 static void test_dropped_read_counts_once(void **state)
 {
-    static const char event[] =
-        "*3\r\n$7\r\nmessage\r\n$22\r\n__keyevent@0__:keymiss\r\n$4\r\n{t}x\r\n";
     start(39);
-    struct client *listener = client_connect(&rig, 4);
-    client_expect(listener, "CONFIG SET notify-keyspace-events Em", "+OK\r\n");
-    for (unsigned node = 1; node <= 3; node++) {
-        struct client *c = client_connect(&rig, node);
-        client_expect(c, "CONFIG SET notify-keyspace-events Em", "+OK\r\n");
-        client_free(c);
-    }
-    client_ask(listener, "SUBSCRIBE __keyevent@0__:keymiss", 1);
+    struct client *listener = client_connect(&rig, 1);
+    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_SET,
+                                             .set = {.name = slice_str("notify-keyspace-events"),
+                                                     .present = true,
+                                                     .value = slice_str("Em")}});
+    rig_views(&rig);
+    client_ask(listener, "PSUBSCRIBE *", 1);
     rig_run(&rig, 1000000);
     for (unsigned node = 1; node <= 4; node++) {
         struct client *c = client_connect(&rig, node);
-        client_expect(c, "GET {t}short", "$1\r\ns\r\n");
+        buffer_clear(&listener->out);
+        client_expect(c, "MGET {t}x {t}short", "*2\r\n$-1\r\n$1\r\ns\r\n");
+        rig_run(&rig, 100000);
+        size_t event_bytes = listener->out.len;
+        assert_true(event_bytes > 0);
         buffer_clear(&listener->out);
         for (unsigned i = 1; i <= 3; i++) {
             fill(i);
@@ -262,7 +263,7 @@ static void test_dropped_read_counts_once(void **state)
         }
         rig_run(&rig, 100000);
         assert_int_equal(c->out.len, REPLY_BYTES + strlen("*2\r\n$-1\r\n"));
-        assert_int_equal(listener->out.len, strlen(event));
+        assert_int_equal(listener->out.len, event_bytes);
         client_free(c);
     }
     client_free(listener);
