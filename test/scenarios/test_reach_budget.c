@@ -198,17 +198,17 @@ static void test_others_results_refuse_nothing(void **state)
     rig_start(&rig, 37, 4, 3);
     rig_leaders(&rig);
     struct client *c = client_connect(&rig, 4);
-    for (int key = 'a'; key <= 'p'; key++) {
+    for (int key = 'a'; key <= 'h'; key++) {
         char line[32];
-        snprintf(line, sizeof(line), "SETRANGE %c 3999999 x", key);
-        client_expect(c, line, ":4000000\r\n");
+        snprintf(line, sizeof(line), "SETRANGE %c 6999999 x", key);
+        client_expect(c, line, ":7000000\r\n");
         buffer_printf(&lines, "%sGET %c\r\nGET %c", key == 'a' ? "" : "\r\n", key, key);
     }
     buffer_append_u8(&lines, 0);
     for (unsigned i = 1; i <= 3; i++)
         budget_resize(&large_of(i)->budget, 256 << 20);
     large_of(4)->machine_bytes = 64 << 20;
-    size_t bytes = 32 * (4000000 + strlen("$4000000\r\n\r\n"));
+    size_t bytes = 16 * (7000000 + strlen("$7000000\r\n\r\n"));
     assert_int_equal(client_ask(c, (const char *)lines.data, bytes).len, bytes);
     client_free(c);
     end();
