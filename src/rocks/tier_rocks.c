@@ -19,6 +19,7 @@
 #include "rocks/rocks_errors.h"
 #include "rocks/rocks_files.h"
 #include "rocks/rocks_heal.h"
+#include "rocks/rocks_large.h"
 #include "rocks/rocks_options.h"
 #include "rocks/rocks_reads.h"
 #include "rocks/rocks_room.h"
@@ -38,6 +39,7 @@ struct rocks_iter { /* struct tier_iter */
     rocksdb_iterator_t *it;
     rocksdb_readoptions_t *read;
     struct buffer start, end; /* the bounds; RocksDB keeps pointers to them */
+    struct rocks_gap range;   /* the same, for rocks_large_skip() */
     int st;                   /* the first failure, with which every later call ends */
     bool reverse, once;
     bool positioned; /* a row (or the end) is at hand and was not returned yet */
@@ -148,6 +150,8 @@ static int rocks_iter(struct tier *t, struct tier_snapshot *s, struct slice star
         rocksdb_readoptions_set_iterate_lower_bound(it->read, (const char *)it->start.data,
                                                     it->start.len);
     rocksdb_readoptions_set_iterate_upper_bound(it->read, (const char *)it->end.data, it->end.len);
+    rocks_large_skip(it->read, &it->range, it->start.data, it->start.len, it->end.data,
+                     it->end.len);
     if (flags & TIER_ITER_ONCE) {
         rocksdb_readoptions_set_fill_cache(it->read, 0);
         rocksdb_readoptions_set_readahead_size(it->read, SCAN_READAHEAD_BYTES);

@@ -11,6 +11,7 @@
 #include "base/status.h"
 #include "rocks/rocks_files.h"
 #include "rocks/rocks_heal.h"
+#include "rocks/rocks_large.h"
 #include "rocks/rocks_logger.h"
 #include "rocks/rocks_options.h"
 #include "rocks/rocks_purge.h"
@@ -123,6 +124,7 @@ static rocksdb_options_t *options_make(struct tier_rocks *r, const struct tier_r
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
     options_table(r, options);
     rocks_purge_options(options);
+    rocks_large_options(options);
     return options;
 }
 

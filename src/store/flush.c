@@ -8,6 +8,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 
+#define KEPT_VALUE_BYTES_MAX (1u << 20)
 #define WATERMARK_FORMAT     1
 #define WATERMARK_STAMPED    2
 #define WATERMARK_BYTES      (1 + 4 + 8 + 8 + 8)
@@ -128,7 +129,10 @@ static int add(struct flush *f, struct tier_bulk *bulk, struct buffer *row, stru
 {
     f->rows++;
     f->bytes += row->len + value->len;
-    return f->tier->ops->bulk_add(bulk, buffer_slice(row), buffer_slice(value));
+    int st = f->tier->ops->bulk_add(bulk, buffer_slice(row), buffer_slice(value));
+    if (value->len > KEPT_VALUE_BYTES_MAX) /* the tier is about to copy and compress it */
+        buffer_free(value);
+    return st;
 }
 
 void flush_watermark_row(struct buffer *out, uint16_t partition)
