@@ -108,8 +108,12 @@ static inline uint64_t fake_random(struct tree_rows *rows)
 
 static inline struct fake fake_make(struct tree_sizes sizes, uint64_t seed)
 {
-    static const struct tree_rows_ops ops = {fake_get,   fake_put,   fake_remove,
-                                             fake_adopt, fake_check, fake_random};
+    static const struct tree_rows_ops ops = {.get = fake_get,
+                                             .put = fake_put,
+                                             .remove = fake_remove,
+                                             .adopt = fake_adopt,
+                                             .check = fake_check,
+                                             .random = fake_random};
     return (struct fake){
         .rows = {.ops = &ops, .sizes = sizes, .pool = draft_pool_create(FAKE_POOL_BYTES)},
         .nodes = map_create(0),
