@@ -204,7 +204,7 @@
     X(BYTES, key_bytes_max, "key-bytes-max", NULL, "64kb", 1, 65536, NULL, LIVE,                   \
       "longest key that can be written; longer ones that exist can be read and deleted")           \
     X(BYTES, value_bytes_max, "value-bytes-max", NULL, "64mb", 1, 64 << 20, NULL, LIVE,            \
-      "longest value")                                                                             \
+      "longest value. Unless it is given, at most a sixteenth of the machine's memory")            \
     X(INT, pipelined_commands_max, "pipelined-commands-max", NULL, "128", 1, 65536, NULL, LIVE,    \
       "commands of one client that are executed before others get their turn, or wait for other "  \
       "shards; further ones wait unread")                                                          \

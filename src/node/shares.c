@@ -77,6 +77,7 @@ void shares_fit_settings(struct settings *s, uint64_t machine_bytes)
         SETTING(script_memory_max, OF_MACHINE, 8, 16 * MIB),
         SETTING(script_cache_bytes, OF_MACHINE, 32, 2 * MIB),
         SETTING(multi_bytes_max, OF_MACHINE, 8, 8 * MIB),
+        SETTING(value_bytes_max, OF_MACHINE, 16, 8 * MIB), /* up to eight copies exist at once */
         SETTING(max_clients, OF_MACHINE, 64 * KIB, 1000),
     };
 #undef SETTING

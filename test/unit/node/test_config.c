@@ -606,6 +606,7 @@ static void test_defaults_follow_the_machine(void **state)
     assert_int_equal(s->script_memory_max, 32 << 20);
     assert_int_equal(s->script_cache_bytes, 64 << 20);
     assert_int_equal(s->multi_bytes_max, 32 << 20);
+    assert_int_equal(s->value_bytes_max, 16 << 20);
     assert_int_equal(s->max_clients, 4096);
     settings_unref(s);
 }
