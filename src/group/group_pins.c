@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/planted.h"
+#include "group/group_repair.h"
 #include "node/timing.h"
 
 #define SECOND_US   UINT64_C(1000000)
@@ -364,8 +365,10 @@ uint64_t group_pins_look(struct group *g)
 {
     const struct raft_config *config = raft_config(g->raft);
     uint64_t flushed = group_engine_partition(g)->flushed_index, wanted = flushed;
-    if (!g->leads && flushed > g->log.state.base_index &&
-        (raft_leader(g->raft) == 0 || any_absent(g)))
+    if (!g->leads && group_repair_pauses(g))
+        wanted = g->log.state.base_index; /* its only donor may lack them; they don't become more */
+    else if (!g->leads && flushed > g->log.state.base_index &&
+             (raft_leader(g->raft) == 0 || any_absent(g)))
         wanted = keep_floor(g, flushed);
     bool needed = any_behind(g, flushed);
     for (unsigned i = 0; i < config->count && (needed || pins_of(g) != NULL); i++)
