@@ -426,7 +426,12 @@ uint64_t group_pins_overflow(struct group *g)
     uint64_t pool = node_disk_short(g->shard->node) ? 0 : g->of->options.log_pool_bytes;
     if (ps == NULL || charge(g, ps) <= pool || ps->kept_share == 0)
         return 0;
-    return least(keep_floor(g, ps->flushed), group_pins_held(g));
+    /* A new leader keeps all for a silent follower, which probably has the earlier terms. */
+    uint64_t base = g->log.state.base_index, index = ps->flushed;
+    while (index > base && group_log_term(&g->log, index) == ps->term)
+        index--;
+    index = keep_floor(g, index);
+    return least(index > base ? index : keep_floor(g, ps->flushed), group_pins_held(g));
 }
 
 void group_pins_dropped(struct group *g, uint64_t bytes)
