@@ -375,6 +375,11 @@ static void play_late_donor(struct run *r)
     recover(r);
 }
 
+static const char *unserved(struct run *r)
+{
+    return recovery_writers_served_us(r->writers) / 1000 > r->calm_ms ? NULL : "a writer waits";
+}
+
 /* Of two replicas, the one with the longer log knows of its damage before the next election. */
 static void play_longest_log(struct run *r)
 {
@@ -383,6 +388,11 @@ static void play_longest_log(struct run *r)
     start(r, r->node[1]);
     wait_ms(r, 1000);
     wait_until(r, "level", unmarked);
+    all_return(r);
+    r->calm_ms = now_ms(r);
+    wait_until(r, "writes", unserved);
+    if (!failed(r) && unmarked(r) != NULL)
+        recovery_fail(r, "writes", "writers have waited for the end of the copy");
     recover(r);
 }
 

@@ -8,7 +8,7 @@
  *   level    after the last fault, replicas stay damaged, or don't stay within five seconds of the
  *            commit index while the writers have their pace
  *   copies   a replica needs more than two copies for that; or any, after a short restart
- *   writes   a writer is not served for ten seconds meanwhile
+ *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end
  *   slowed   a follower that makes no progress slows the writers
  *   kept     a node keeps well over half of log-bytes-max for followers and repairs
  *   lost     an acknowledged write is missing in the end
