@@ -366,7 +366,7 @@ uint64_t group_pins_look(struct group *g)
     const struct raft_config *config = raft_config(g->raft);
     uint64_t flushed = group_engine_partition(g)->flushed_index, wanted = flushed;
     if (!g->leads && group_repair_pauses(g))
-        wanted = g->log.state.base_index; /* its only donor may lack them; they don't become more */
+        wanted = g->log.state.base_index; /* its donor may need them; none are added */
     else if (!g->leads && flushed > g->log.state.base_index &&
              (raft_leader(g->raft) == 0 || any_absent(g)))
         wanted = keep_floor(g, flushed);

@@ -1,9 +1,9 @@
 /* The node's budget for requests and replies in flight: a quarter of its memory.
  *
- * Whoever holds more than small_bytes counts it here. So short requests touch no shared counter.
- * The budget only counts. Those who take memory look at it first, and wait:
+ * Sessions, routes and batches add amounts above small_bytes, so short requests touch no shared
+ * counter. The budget only counts. Its users check it before they allocate, and wait:
  *
- *   who                        waits while                         see
+ *   user                       waits while                         see
  *   a long request or reply    the budget is full                  command/session_budget.h
  *   a leader's long result     served results fill a quarter       route/serve_room.c
  *   any command on keys        loaded rows fill a quarter          both

@@ -224,8 +224,7 @@ static void give_up(struct route *r, uint64_t now_us)
 
 static void tick(struct route *r, uint64_t now_us)
 {
-    /* A node that was removed finds no leader any more. Answers that are on their way still come.
-     */
+    /* A removed node's view no longer advances. It waits only for answers that are under way. */
     if (unlikely(r->reach->view->removed) && now_us < r->due_us) {
         r->due_us = now_us;
         r->last_us = now_us + WORD_US;
