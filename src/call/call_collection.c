@@ -24,6 +24,7 @@
 #define GOING_ROUNDS        1024  /* calls of call_going() between two clock reads */
 #define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* log overhead of a tree node */
 #define NODE_ENTRY_BYTES    (NODES_KEY_BYTES + 16)                /* the same within a Raft entry */
+#define HELD_PART           64 /* of the machine: elements that are sorted before a tree is built */
 #define KEY_SHOWN_BYTES     64
 #define SIFT_READS_MAX      64  /* inline, of leaves that a search may not need */
 #define TINY_LONG_BYTES     256 /* replaces half of the cache with debug-tiny-nodes */
@@ -279,7 +280,7 @@ static bool time_is_over(struct run *run)
            (in_cluster(c) && clock_us - run->begin_clock_us > call_stall_us_max(c));
 }
 
-static uint64_t reply_bytes_max(const struct call *c)
+uint64_t call_reply_bytes_max(const struct call *c)
 {
     uint64_t bytes = large_reply_bytes_max(c->node, in_cluster(c));
     return bytes >> 20 < REPLY_MEBIBYTES_MAX ? bytes : (uint64_t)REPLY_MEBIBYTES_MAX << 20;
@@ -292,7 +293,7 @@ static bool reply_is_too_long(const struct run *run)
     bool left_out =
         c->reply->exceeded && c->in_exec && c->place != NULL && !c->place->counts_errors;
     uint64_t bytes = c->reply->written - run->reply_start;
-    return left_out || (unlikely(bytes >> 20 != 0) && bytes > reply_bytes_max(c));
+    return left_out || (unlikely(bytes >> 20 != 0) && bytes > call_reply_bytes_max(c));
 }
 
 static int exceed(struct run *run, enum refusal_kind limit)
@@ -440,6 +441,7 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
         run->rows.sizes = call_settings(c)->debug_tiny_nodes ? TREE_SIZES_TINY : TREE_SIZES_DEFAULT;
         run->rows.sizes.large_bytes = engine_table_bytes(c->shard->engine);
         run->rows.long_bytes = long_bytes(c);
+        run->rows.held_bytes_max = metrics_read(&c->node->large.machine_bytes) / HELD_PART;
     }
     run->opened = true;
     run->rows.now_ms = c->now_ms;
@@ -683,8 +685,8 @@ static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_
                     own_time ? "script-time-max" : "a third of election-timeout", way_out(c));
         break;
     case REFUSAL_REPLY_BYTES:
-        if (reply_bytes_max(c) >> 20 < REPLY_MEBIBYTES_MAX) {
-            call_refuse(c, limit, LARGE_REPLY_TEXT, (unsigned)(reply_bytes_max(c) >> 20));
+        if (call_reply_bytes_max(c) >> 20 < REPLY_MEBIBYTES_MAX) {
+            call_refuse(c, limit, LARGE_REPLY_TEXT, (unsigned)(call_reply_bytes_max(c) >> 20));
             break;
         }
         call_refuse(

@@ -62,6 +62,8 @@ bool call_going(struct call *c);
 /* Checks that the handler may use `bytes` of working memory, for example to sort. Returns false if
  * the run has failed. */
 bool call_may_hold(struct call *c, uint64_t bytes);
+/* The longest reply of a command on collections. */
+uint64_t call_reply_bytes_max(const struct call *c);
 
 /* Builds a key that is not among the arguments (see command_asks_for_keys()). *ret_key borrows
  * `bytes`, which are at most KEY_BYTES_MAX. Returns false if the key is cold or its shard is not

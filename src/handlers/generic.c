@@ -10,12 +10,10 @@
 #include "types/dump.h"
 
 /* Redis' shared small integers, which OBJECT REFCOUNT shows as immortal. */
-#define SHARED_INTEGERS    10000
-#define SHARED_REFCOUNT    2147483647
-#define EMBSTR_BYTES_MAX   44
-#define INTEGER_TEXT_MAX   20
-
-#define DUMP_MEBIBYTES_MAX 64 /* of a collection, as of any reply from one */
+#define SHARED_INTEGERS  10000
+#define SHARED_REFCOUNT  2147483647
+#define EMBSTR_BYTES_MAX 44
+#define INTEGER_TEXT_MAX 20
 
 /* A second store would give the same revisions to other changes. */
 static bool refuses_etcd(struct call *c, const struct record *source)
@@ -215,12 +213,13 @@ static void dump_collection(struct call *c, const struct record *record)
     if (refuses_etcd(c, record) || !call_head(c, call_key(c, 1), record, &head) ||
         !call_open_seen(c, call_key(c, 1), head.type, record, &k))
         return;
-    if (dump_encode_collection(&out, &k.collection, (size_t)DUMP_MEBIBYTES_MAX << 20))
+    uint64_t most = call_reply_bytes_max(c);
+    if (dump_encode_collection(&out, &k.collection, most))
         reply_bulk(c, buffer_slice(&out));
     else
         call_refuse(c, REFUSAL_DUMP_BYTES,
                     "ERR The payload would be longer than %u MiB. Use torc export",
-                    DUMP_MEBIBYTES_MAX);
+                    (unsigned)(most >> 20));
 }
 
 void cmd_dump(struct call *c)

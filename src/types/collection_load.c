@@ -62,7 +62,9 @@ void collection_load_add(struct collection_load *load, const struct element *ele
         hold(load, &n->head, element);
     else
         add_directly(load, *element);
-    if (entry_list_bytes(&load->held) > COLLECTION_LOAD_BYTES_MAX)
+    size_t bytes = entry_list_bytes(&load->held);
+    if (bytes > COLLECTION_LOAD_BYTES_MAX ||
+        (n->rows->held_bytes_max != 0 && bytes > n->rows->held_bytes_max))
         collection_load_flush(load);
     else if (!load->flushed && collection_count(load->to) >= COLLECTION_LOAD_MIN)
         begin_holding(load);

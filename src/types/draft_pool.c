@@ -76,6 +76,15 @@ struct draft *draft_pool_take(struct draft_pool *pool, size_t bytes)
     return draft;
 }
 
+void draft_shrink(struct draft *draft)
+{
+    struct buffer *b = &draft->value;
+    if (b->cap <= b->len + SPARE_BYTES_MAX)
+        return;
+    b->cap = b->len + ROOM_BYTES;
+    b->data = mem_realloc(b->data, b->cap);
+}
+
 static void retire(struct draft_pool *pool, struct draft *draft)
 {
     if (draft != NULL && pool != NULL && pool->spare_count < pool->spares_max &&

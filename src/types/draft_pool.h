@@ -32,6 +32,9 @@ struct draft *draft_pool_take_inner(struct draft_pool *pool, uint64_t name, stru
 void draft_pool_prefetch(const struct draft_pool *pool, uint64_t name);
 void draft_pool_give(struct draft_pool *pool, uint64_t name, struct draft *draft);
 
-/* The same for scratch buffers. */
+/* Frees a large draft's unused room. Limits count only the length of drafts. */
+void draft_shrink(struct draft *draft);
+
+/* The pool of scratch buffers. */
 struct buffer draft_pool_take_buffer(struct draft_pool *pool);
 void draft_pool_give_buffer(struct draft_pool *pool, struct buffer *b);

@@ -129,6 +129,9 @@ void drafts_edit(struct drafts *all, struct draft *draft, size_t offset, size_t 
 
 void drafts_keep(struct drafts *all)
 {
+    for (struct draft *draft = all->newest; draft != NULL && draft->round == all->round;
+         draft = draft->older)
+        draft_shrink(draft);
     all->round++;
     all->kept_size = all->size;
     draft_pool_give_buffer(all->pool, &all->undo);

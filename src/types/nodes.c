@@ -311,6 +311,15 @@ void nodes_edit(struct nodes *n, struct tree_node *node, size_t offset, size_t e
         child_index_edit(index, offset, end, with);
 }
 
+void nodes_cut(struct nodes *n, struct tree_node *node, size_t len)
+{
+    nodes_edit(n, node, len, node->entries.len, (struct slice){0});
+    struct draft *draft = drafts_find(n->drafts, node->number);
+    CHECK(draft != NULL);
+    draft_shrink(draft);
+    node->entries = entries_of(draft);
+}
+
 void nodes_patch(struct nodes *n, struct tree_node *node, size_t end, struct slice ref,
                  uint32_t child, int64_t added)
 {

@@ -110,6 +110,8 @@ const struct child_index *nodes_index(struct nodes *n, struct tree_node *node);
  * the node. */
 void nodes_edit(struct nodes *n, struct tree_node *node, size_t offset, size_t end,
                 struct slice with);
+/* Keeps the first `len` bytes of a tree node's entries, which may move. */
+void nodes_cut(struct nodes *n, struct tree_node *node, size_t len);
 /* Overwrites the ref that ends at byte `end` of an inner node with one of the same length. `child`
  * is its number, which is a hint, and `added` the change of its count. */
 void nodes_patch(struct nodes *n, struct tree_node *node, size_t end, struct slice ref,

@@ -78,7 +78,7 @@ static bool split(struct nodes *n, struct tree_node *node, struct slice separato
         measured.bytes != ref.bytes)
         return nodes_corrupt(n, node->number);
     size_t kept = split_entries(n, node, separator, node->entries);
-    nodes_edit(n, node, kept, node->entries.len, (struct slice){0});
+    nodes_cut(n, node, kept);
     return true;
 }
 

@@ -66,6 +66,7 @@ struct tree_rows {
     struct draft_pool *pool;  /* draft_pool.h; NULL: inner nodes are searched linearly */
     uint64_t now_ms;          /* fields of hashes expire by this time (hash_ttl.h) */
     uint64_t long_bytes; /* a larger collection may not fit in the cache; unused without sift() */
+    uint64_t held_bytes_max; /* lowers COLLECTION_LOAD_BYTES_MAX (collection_load.h), unless 0 */
 
     /* The remaining fields must start as 0. */
     int status;
