@@ -359,7 +359,9 @@ static bool scan_waits(struct session *s, const struct call *c)
 static __attribute__((noinline)) bool call_within_budget(struct session *s, struct call *c)
 {
     bool awaits_cache = session_budget_awaits_cache(c, s->fetch_rounds > 0);
-    uint64_t wanted = awaits_cache ? 0 : session_budget_call(c, session_budget_admits(s));
+    uint64_t wanted = awaits_cache ? 0
+                                   : session_budget_call(c, session_budget_admits(s),
+                                                         session_budget_overdraws(s));
     if (!awaits_cache && wanted == 0)
         return true;
     if (wanted != 0 && s->fetch_rounds > 1) /* rounds that a wait wastes don't count */

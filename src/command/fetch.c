@@ -14,10 +14,9 @@
 #include "store/engine_limit.h"
 #include "store/engine_sieve.h"
 
-#define OVERFLOW_ROUNDS 8 /* what a round counts whose rows are beyond the cache */
-#define MANY_ROWS       32
-#define TICKETS_MAX     8192 /* waits for sieves; a search needs about ten */
-#define MEMORY_PART     2    /* of the machine's or control group's memory */
+#define MANY_ROWS   32
+#define TICKETS_MAX 8192 /* waits for sieves; a search needs about ten */
+#define MEMORY_PART 2    /* of the machine's or control group's memory */
 
 struct fetch_key {
     struct fetch_part *part;
@@ -259,6 +258,6 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
         return false;
     }
     c->cold->evicted = c->cold->count > 0;
-    *rounds += overflows ? OVERFLOW_ROUNDS : 1;
+    *rounds += overflows ? FETCH_OVERFLOW_ROUNDS : 1;
     return *rounds > FETCH_ROUNDS_MAX;
 }

@@ -10,7 +10,8 @@ struct fetch;
 #define FETCH_ROUNDS_TEXT                                                   \
     "ERR the keys of this command don't fit in memory together: name fewer" \
     " keys or elements at a time, or raise cache-memory"
-#define FETCH_ROUNDS_MAX 64
+#define FETCH_ROUNDS_MAX      64
+#define FETCH_OVERFLOW_ROUNDS 8 /* what a round counts whose rows are beyond the cache */
 
 /* After a command ended with ST_COLD, fetches its keys and the rows in c->cold. *ret_fetch is valid
  * until `done` runs, which may be before this returns. */

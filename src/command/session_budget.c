@@ -15,7 +15,8 @@
 #define COPIES_ALONE   2 /* of a request: as read, and in the log's batch */
 #define COPIES_CLUSTER 4 /* as read, and in an entry and two frames; routes count their own */
 #define LAPSE_US       1000000
-#define CEILING_PART   3 /* of the machine; above it, an overdraft does not lapse */
+#define DRAIN_US       3000000
+#define LONGEST_PART   8 /* of the budget; near the ceiling, a longer reply needs the overdraft */
 #define FETCHED_PART   4 /* of the machine; see session_budget_awaits_cache() */
 #define REQUEST_PART   4 /* of the machine; a longer request and its copies can never fit */
 
@@ -78,9 +79,14 @@ void session_budget_end(struct session *s)
 /* --- waiting --- */
 
 /* The holder of the slot for large requests must not wait: the overdraft's holder may want it. */
+bool session_budget_overdraws(const struct session *s)
+{
+    return s->budget.overdraws || (s->large.state != LARGE_NONE && s->large.state != LARGE_WAITS);
+}
+
 bool session_budget_admits(const struct session *s)
 {
-    if (s->budget.overdraws || (s->large.state != LARGE_NONE && s->large.state != LARGE_WAITS))
+    if (session_budget_overdraws(s))
         return true;
     if (s->budget.granted)
         return !budget_is_full(budget_of(s));
@@ -101,6 +107,8 @@ void session_budget_wait(struct session *s, uint64_t bytes)
     CHECK(!list_linked(&q->link));
     if (!session_budget_admits(s))
         metrics_add(&f->node->metrics[f->shard->id].request_memory_waits, 1);
+    if (list_empty(&f->budget_waiters))
+        f->budget_moved_us = front_now_us(f);
     if (q->granted) { /* others have taken its room; it keeps its place */
         list_push_front(&f->budget_waiters, &q->link);
     } else {
@@ -131,6 +139,16 @@ static bool fits(const struct budget *b, const struct session_budget *q)
            (q->granted ? metrics_read(&b->tight_bytes) : budget_limit(b));
 }
 
+/* An overdraft beyond the ceiling first waits for the memory in flight to drain. That wait is
+ * limited, as the sessions that hold it may be further back in the queue. */
+static bool awaits_drain(const struct session *s, uint64_t now_us)
+{
+    const struct large *large = &s->front->node->large;
+    return !large_is_below_ceiling(large, s->budget.wanted_bytes) &&
+           budget_used(&large->budget) > metrics_read(&large->budget.tight_bytes) &&
+           now_us < s->front->budget_moved_us + DRAIN_US;
+}
+
 static bool may_go_on(struct session *s, uint64_t now_us)
 {
     struct session_budget *q = &s->budget;
@@ -139,7 +157,8 @@ static bool may_go_on(struct session *s, uint64_t now_us)
         large_slot_leave(overdraft, q->since_us);
         return true;
     }
-    if (PLANTED(budget_oldest_waits) || !large_slot_take(overdraft, q->since_us, now_us))
+    if (PLANTED(budget_oldest_waits) || awaits_drain(s, now_us) ||
+        !large_slot_take(overdraft, q->since_us, now_us))
         return false;
     q->overdraws = true;
     q->since_us = now_us;
@@ -158,6 +177,7 @@ void session_budget_wake(struct front *f)
             break;
         list_remove(node);
         list_push_back(&going, node);
+        f->budget_moved_us = front_now_us(f);
         s->budget.granted = s->budget.active = true;
         session_budget_reserve(s, s->budget.wanted_bytes);
     }
@@ -231,7 +251,7 @@ static enum session_state admit_input(struct session *s)
 
 static void overdraft_lapse(struct session *s)
 {
-    if (budget_memory(budget_of(s)) < machine_part(s, CEILING_PART))
+    if (large_is_below_ceiling(&s->front->node->large, 0))
         overdraft_end(s);
 }
 
@@ -284,47 +304,64 @@ bool session_budget_awaits_cache(const struct call *c, bool fetched)
                                              metrics_read(&large->machine_bytes) / FETCHED_PART);
 }
 
-/* Drops a long reply, and then sets ST_LIMIT. */
-static void read_if_short(struct call *c)
+/* Drops a reply of more than `most` bytes, and then sets ST_LIMIT. */
+static void read_within(struct call *c, uint64_t most)
 {
-    uint64_t small_bytes = c->node->large.budget.small_bytes;
     struct reply *reply = c->reply;
     struct reply_mark mark = reply_mark(reply);
     struct call_counts counts = call_counts(c);
     uint64_t pending_max = reply->pending_max;
-    reply->pending_max = reply_pending(reply) + small_bytes;
+    reply->pending_max = reply_pending(reply) + most;
     timing_run(c);
     reply->pending_max = pending_max;
     if (c->status != 0 || c->parked ||
-        (!reply->exceeded && (c->errors > 0 || reply->written - mark.written <= small_bytes)))
+        (!reply->exceeded && (c->errors > 0 || reply->written - mark.written <= most)))
         return;
     reply_truncate(reply, mark);
     call_counts_undo(c, counts);
     c->status = ST_LIMIT;
 }
 
-/* Returns false if the read is dropped, with its events. */
-static bool try_read(struct call *c)
+static uint64_t admitted_bytes_max(const struct call *c)
 {
-    c->notices != NULL ? notices_run(c, read_if_short) : read_if_short(c);
+    return budget_limit(&c->node->large.budget) / LONGEST_PART;
+}
+
+static void read_if_short(struct call *c)
+{
+    read_within(c, c->node->large.budget.small_bytes);
+}
+
+static void read_admitted(struct call *c)
+{
+    read_within(c, admitted_bytes_max(c));
+}
+
+/* Returns false if the read is dropped, with its events. */
+static bool try_read(struct call *c, void (*read)(struct call *c))
+{
+    c->notices != NULL ? notices_run(c, read) : read(c);
     if (c->status != ST_LIMIT)
         return true;
     c->status = 0;
     return false;
 }
 
-uint64_t session_budget_call(struct call *c, bool admitted)
+uint64_t session_budget_call(struct call *c, bool admitted, bool overdraws)
 {
+    const struct large *large = &c->node->large;
+    const struct budget *b = &large->budget;
     struct command_stats *stats = &c->front->stats[c->command->id];
-    uint64_t small_bytes = c->node->large.budget.small_bytes, start = c->reply->written;
+    uint64_t start = c->reply->written;
     bool reads = (c->command->flags & (CMD_READONLY | CMD_SCRIPT)) == CMD_READONLY ||
                  (PLANTED(budget_write_runs_twice) && (c->command->flags & CMD_WRITE));
-    bool is_long = stats->reply_bytes > small_bytes;
-    if (admitted || (!reads && !is_long) ||
+    bool any_fits = overdraws || (admitted && large_is_below_ceiling(large, budget_limit(b)));
+    bool is_long = stats->reply_bytes > (admitted ? admitted_bytes_max(c) : b->small_bytes);
+    if (any_fits || (!reads && !is_long) ||
         (c->key_count == 0 && c->command->does != DO_exec && !(c->command->flags & CMD_SCRIPT)))
         dispatch_call(c);
-    else if (!reads || !try_read(c))
-        return is_long ? stats->reply_bytes : small_bytes + 1;
+    else if (!reads || !try_read(c, admitted ? read_admitted : read_if_short))
+        return admitted ? budget_limit(b) : is_long ? stats->reply_bytes : b->small_bytes + 1;
     if (c->status == 0)
         command_stats_replied(stats, c->reply->written - start);
     return 0;

@@ -46,6 +46,8 @@ enum session_state session_budget_step(struct session *s, enum session_state sta
 void session_budget_tick(struct session *s, uint64_t now_us);
 void session_budget_end(struct session *s);
 
+/* Whether the session goes on however full the budget is. */
+bool session_budget_overdraws(const struct session *s);
 /* Whether the session may take more than small_bytes now. */
 bool session_budget_admits(const struct session *s);
 /* Whether a session with unsent replies may add more. */
@@ -60,8 +62,9 @@ bool session_budget_delays(struct session *s, uint64_t bytes);
 /* From the front's timer: ends the waits for which there is room. */
 void session_budget_wake(struct front *f);
 
-/* dispatch_call() while the budget is tight. Unless `admitted`, a long reply is not made. Returns 0
- * if the command ran, else an estimate of its reply. */
-uint64_t session_budget_call(struct call *c, bool admitted);
+/* dispatch_call() while the budget is tight. Unless `admitted`, a long reply is not made, and
+ * unless it `overdraws`, none that could pass the ceiling. Returns 0 if the command ran, else the
+ * bytes to wait for. */
+uint64_t session_budget_call(struct call *c, bool admitted, bool overdraws);
 /* Whether the command has to wait for the cache to evict. `fetched`: its rows have just come. */
 bool session_budget_awaits_cache(const struct call *c, bool fetched);

@@ -5,6 +5,7 @@
 
 #define CLAIM_US           200000
 #define MEMORY_PART        32
+#define CEILING_PART       3
 #define REPLY_PART         8  /* of the machine: for its rows and itself, on top of a full budget */
 #define REPLY_PART_CLUSTER 16 /* it is copied into a batch, a message and a route too */
 #define DEFAULT_BYTES_MAX  (UINT64_C(64) << 20)
@@ -36,6 +37,12 @@ void large_slot_leave(struct large_slot *slot, uint64_t rank)
 {
     if (rank == __atomic_load_n(&slot->first_rank, __ATOMIC_RELAXED))
         __atomic_store_n(&slot->first_until_us, 0, __ATOMIC_RELAXED);
+}
+
+bool large_is_below_ceiling(const struct large *large, uint64_t bytes)
+{
+    uint64_t machine = __atomic_load_n(&large->machine_bytes, __ATOMIC_RELAXED);
+    return machine == 0 || budget_memory(&large->budget) + bytes < machine / CEILING_PART;
 }
 
 uint64_t large_default_bytes(uint64_t memory_bytes)

@@ -40,6 +40,10 @@ void large_slot_give(struct large_slot *slot);
 void large_slot_leave(struct large_slot *slot, uint64_t rank); /* that waiter stops trying */
 bool large_slot_wanted(const struct large_slot *slot, uint64_t now_us); /* it has a waiter */
 
+/* Whether the memory in flight, with `bytes` more, is below a third of the machine. The budget may
+ * be overdrawn up to this ceiling. maxmemory does not lower it. */
+bool large_is_below_ceiling(const struct large *large, uint64_t bytes);
+
 /* The default of cluster-command-bytes-max that this much memory allows. */
 uint64_t large_default_bytes(uint64_t memory_bytes);
 

@@ -44,7 +44,6 @@
 #define RELAY_ITEMS_MAX 256
 #define RELAY_BYTES_MAX (4u << 20)
 #define UNSEEN_BYTES    (256u << 10) /* expected of a command that this shard has not answered yet */
-#define TXN_BYTES       (1u << 20)   /* expected of a transaction: it holds its rows here */
 #define UNKNOWN_WAIT_US 20000        /* then it is looked again whether the cluster is known */
 
 static const struct gather_ops gather_ops;
@@ -216,7 +215,7 @@ static bool awaits_budget(struct session *s, const struct call *c)
 
 enum verdict relay_gathered(struct relay *y, const struct call *c)
 {
-    y->expected_bytes += expected_bytes(c) + (y->txn != NULL ? TXN_BYTES : 0);
+    y->expected_bytes += expected_bytes(c) + (y->txn != NULL ? txn_expected_bytes(c->front) : 0);
     y->gather.full |= route_count(y->route) >= RELAY_ITEMS_MAX ||
                       route_bytes(y->route) >= RELAY_BYTES_MAX ||
                       y->expected_bytes >= c->front->part_bytes;
@@ -468,7 +467,7 @@ enum verdict relay_txn(struct session *s, struct call *c)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     struct machine_head head;
-    if (gather_first(s) || session_budget_delays(s, TXN_BYTES))
+    if (gather_first(s) || session_budget_delays(s, txn_expected_bytes(s->front)))
         return VERDICT_PARKED;
     c->reply = &s->reply;
     struct relay *y = relay_get(s);

@@ -131,6 +131,8 @@ enum verdict relay_exec(struct session *s, struct call *c)
     const struct machine_spaces *spaces = &s->front->reach->spaces;
     if (s->multi == NULL)
         return VERDICT_RUN; /* refused */
+    if (session_budget_delays(s, s->front->reach->txn_bytes))
+        return VERDICT_PARKED;
     enum verdict admitted = relay_functions_admit(s, c);
     if (admitted != VERDICT_RUN)
         return admitted;

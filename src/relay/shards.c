@@ -370,7 +370,7 @@ static bool call_within_budget(struct part *part, struct call *c)
         return false;
     }
     part->wanted_bytes =
-        session_budget_call(c, part->overdraws || !budget_is_full(&c->node->large.budget));
+        session_budget_call(c, !budget_is_full(&c->node->large.budget), part->overdraws);
     if (part->wanted_bytes != 0 && part->fetch_rounds > 1)
         part->fetch_rounds = 1; /* rounds that a wait wastes don't count */
     return part->wanted_bytes == 0;

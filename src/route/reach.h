@@ -137,6 +137,7 @@ struct reach {
     unsigned answering;        /* struct incoming */
     unsigned queued;           /* of them, whose askers hear now and then that they wait */
     struct list_head txns;     /* struct txn: coordinated here */
+    uint64_t txn_bytes;        /* the memory that recent ones have needed (txn_room.c) */
     struct map64 *lanes;       /* lane.c's */
     struct map64 *lane_txns;   /* lane_txn.c's */
     struct list_head tails;    /* struct txn_tail: decided, being resolved */

@@ -161,6 +161,11 @@ bool route_only(const struct route *r, uint16_t partition)
     return true;
 }
 
+void route_limit_results(struct route *r, uint64_t bytes)
+{
+    r->results_bytes_max = bytes;
+}
+
 void route_raw(struct route *r)
 {
     r->raw = true;

@@ -46,6 +46,9 @@ void route_apart(struct route *r); /* declares that no two items share a partiti
 /* Commands are sent unchanged. Every state machine result counts as ROUTE_DONE, and keeps its
  * header. */
 void route_raw(struct route *r);
+/* An item whose result would take all results beyond `bytes` is refused as too heavy
+ * (call/weight.h), although it was carried out. */
+void route_limit_results(struct route *r, uint64_t bytes);
 /* Treats a nonzero request.index as the id of the only node that the item may go to. */
 void route_named(struct route *r);
 /* Declares the writes idempotent: one whose outcome is unknown is resent. */

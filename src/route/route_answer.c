@@ -1,6 +1,9 @@
 /* Handles a request after it was sent: an answer ends it or causes a retry, and without an answer
  * it times out. route.c has the rules. */
+#include <stdio.h>
+
 #include "base/planted.h"
+#include "call/weight.h"
 #include "command/blocking/blocking_numbers.h"
 #include "command/front_state.h"
 #include "route/excuse.h"
@@ -33,6 +36,14 @@ static void item_unknown(struct route *r, struct route_item *i, uint64_t wait_us
         route_item_end(r, i, ROUTE_UNCERTAIN);
     else
         item_again(r, i, wait_us);
+}
+
+static __attribute__((noinline)) void refuse_heavy(struct route *r, struct route_item *i)
+{
+    char text[REFUSAL_EXEC_BYTES], reply[REFUSAL_EXEC_BYTES + 3];
+    weight_refusal(r->reach->front->node, false, text);
+    snprintf(reply, sizeof(reply), "-%s\r\n", text);
+    route_item_refuse(r, i, reply);
 }
 
 void route_item_done(struct route *r, struct route_item *i, uint64_t asked, struct slice result)
@@ -69,6 +80,10 @@ void route_item_done(struct route *r, struct route_item *i, uint64_t asked, stru
         i->part = i->first;
         i->first = NULL;
         i->needs_first = true;
+        return;
+    }
+    if (unlikely(r->results_bytes_max != 0) && r->results.len + result.len > r->results_bytes_max) {
+        refuse_heavy(r, i);
         return;
     }
     if (r->raw) /* keep the outcome byte */

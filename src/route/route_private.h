@@ -73,16 +73,17 @@ struct route {
     struct route_after *afters; /* other shards may read these until all parts return */
     void (*done)(void *owner);
     void *owner;
-    uint64_t due_us;           /* the deadline */
-    uint64_t last_us;          /* the extended deadline, for targets that are responsive */
-    uint64_t hurry_us;         /* set by route_hurries(), or 0 */
-    uint64_t writer;           /* set by route_set_writer(), or 0 */
-    uint64_t counted_bytes;    /* in the node's budget */
-    uint64_t dropped_bytes;    /* of results, since it was last resumed */
-    unsigned held_back;        /* so many last items are not sent before the next pause */
-    bool may_pause, overdraws; /* route_may_pause() */
-    bool pausing;              /* it sends nothing more, and pauses once nothing is in flight */
-    unsigned left;             /* items that have not ended; valid from route_go() on */
+    uint64_t due_us;            /* the deadline */
+    uint64_t last_us;           /* the extended deadline, for targets that are responsive */
+    uint64_t hurry_us;          /* set by route_hurries(), or 0 */
+    uint64_t writer;            /* set by route_set_writer(), or 0 */
+    uint64_t counted_bytes;     /* in the node's budget */
+    uint64_t dropped_bytes;     /* of results, since it was last resumed */
+    uint64_t results_bytes_max; /* route_limit_results(); 0: no limit */
+    unsigned held_back;         /* so many last items are not sent before the next pause */
+    bool may_pause, overdraws;  /* route_may_pause() */
+    bool pausing;               /* it sends nothing more, and pauses once nothing is in flight */
+    unsigned left;              /* items that have not ended; valid from route_go() on */
     bool apart, raw, stepping, gone; /* gone: freed, but other shards still have parts */
     bool over;                       /* it has ended or paused, and the owner was notified */
     bool repeats;                    /* its writes may be applied twice */

@@ -108,9 +108,10 @@ void serve_failed(struct serve_item *i, int st)
 
 /* --- locks --- */
 
-#define PUSH_US    1000000 /* a holder is asked after when one has waited so long for it */
-#define LOCKING_US 20000   /* waited at most for LOCKs that are on their way */
-#define SCANS_US   50000   /* scans that waited so long go before new LOCKs */
+#define OVERFLOW_ROWS 1024
+#define PUSH_US       1000000 /* a holder is asked after when one has waited so long for it */
+#define LOCKING_US    20000   /* waited at most for LOCKs that are on their way */
+#define SCANS_US      50000   /* scans that waited so long go before new LOCKs */
 
 void serve_block(struct serve_item *i, const struct machine_txn *holder)
 {
@@ -552,7 +553,11 @@ void serve_fetch(struct serve_item *i, struct group *g)
     if (f->reach->machine->cold.advanced)
         i->rounds = 0;
     engine_cache_recall(f->shard->engine, i->rounds);
-    if (++i->rounds > FETCH_ROUNDS_MAX) {
+    /* A read that still misses so many rows is most likely evicting its own. */
+    bool overflows =
+        i->rounds >= FETCH_OVERFLOW_ROUNDS && f->reach->machine->cold.count > OVERFLOW_ROWS;
+    i->rounds += overflows ? FETCH_OVERFLOW_ROUNDS : 1;
+    if (i->rounds > FETCH_ROUNDS_MAX) {
         serve_refuse(i, FETCH_ROUNDS_TEXT);
         return;
     }
@@ -740,7 +745,8 @@ void serve_begin(struct serve_item *i)
     if (unlikely(serve_backup(i)))
         return;
     if (serve_is_quorum(i)) {
-        if (!serve_backup_parks(i) && !serve_whole(i) && (i->request.write || !serve_lacks_room(i)))
+        bool takes_room = !i->request.write || i->is_long;
+        if (!serve_backup_parks(i) && !serve_whole(i) && !(takes_room && serve_lacks_room(i)))
             serve_quorum(i);
         return;
     }

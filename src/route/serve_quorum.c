@@ -16,11 +16,16 @@
 #include "node/timing.h"
 #include "ring/slot.h"
 #include "route/route_shown.h"
+#include "store/engine_ahead.h"
 #include "store/engine_limit.h"
 
 #define ERROR_BYTES    512
 #define DUE_SPARE_PART 10 /* divides cluster-timeout to give a write's safety margin */
 #define NEWS_WAIT_US   50000
+#define WAVE_PART      16 /* of the budget: the records of one request that are read at a time */
+#define COLD_BYTES     (1u << 20) /* assumed of a row on disk */
+#define RECORD_COPIES  3          /* here, and in the messages of two other replicas */
+#define UNREAD_ROUNDS  3          /* after so many fetches a request begins with its row cold */
 
 struct part { /* one key */
     struct item_quorum *of;
@@ -39,13 +44,36 @@ struct item_quorum {
     unsigned need, has, left; /* replicas needed; replicas with the write; keys in flight */
     unsigned asks;            /* `need` converted by serve_asks() */
     int st;
-    struct buffer *replies; /* a write's replies, one per key */
+    unsigned asked;                      /* keys whose read has begun */
+    const struct shown *after;           /* what these reads must include, or NULL */
+    uint64_t found_bytes, longest_bytes; /* of the records that a read has got */
+    uint64_t counted_bytes;              /* in the node's budget */
+    struct buffer *replies;              /* a write's replies, one per key */
     struct part parts[];
 };
 
 static struct machine *machine_of(const struct serve_item *i)
 {
     return i->batch->front->reach->machine;
+}
+
+static void count_memory(struct item_quorum *q, uint64_t bytes)
+{
+    budget_count(&q->item->batch->front->node->large.budget, BUDGET_SERVED, &q->counted_bytes,
+                 bytes);
+}
+
+/* Other replicas' records are taken to be as long as this one's. */
+static uint64_t record_bytes(const struct serve_item *i, const struct key *key, uint64_t if_cold)
+{
+    struct record record;
+    int st = engine_peek(i->batch->front->shard->engine, key, &record);
+    return st == 0 ? record.value.len : st == ST_COLD ? if_cold : 0;
+}
+
+static uint64_t wave_bytes(const struct serve_item *i)
+{
+    return 1 + budget_limit(&i->batch->front->node->large.budget) / WAVE_PART;
 }
 
 /* --- answers --- */
@@ -77,6 +105,12 @@ static void failed(struct item_quorum *q)
     char text[ERROR_BYTES];
     if (q->st == ST_CLOSED) { /* flushed meanwhile: the route retries with the new incarnation */
         serve_outcome(i, MACHINE_STALE);
+        return;
+    }
+    if (q->st == ST_LIMIT && q->found_bytes != 0) {
+        snprintf(text, sizeof(text), LARGE_REPLY_TEXT,
+                 (unsigned)(large_reply_bytes_max(i->batch->front->node, true) >> 20));
+        serve_refuse(i, text);
         return;
     }
     bool answers =
@@ -240,14 +274,56 @@ static void write_after_read(struct serve_item *i)
     serve_quorum_free(i);
 }
 
+/* Returns ST_LIMIT if the records of several keys don't fit in memory together. */
+static int keep_found(struct part *p, struct record record)
+{
+    struct item_quorum *q = p->of;
+    enum command_does does = q->command->command->does;
+    q->longest_bytes = record.value.len > q->longest_bytes ? record.value.len : q->longest_bytes;
+    if ((does == DO_exists || does == DO_touch) && version_plain(&record))
+        record.value.len = 0;
+    q->found_bytes += record.value.len;
+    if (q->command->key_count > 1 &&
+        q->found_bytes > large_reply_bytes_max(q->item->batch->front->node, true))
+        return ST_LIMIT;
+    record_encode(&p->record, &record);
+    if (q->found_bytes > q->counted_bytes)
+        count_memory(q, q->found_bytes);
+    return 0;
+}
+
+static void on_read(struct replica_read *read, int st, const struct record *record);
+
+/* Begins the reads of the next keys, each of which holds its record. false: none has begun. */
+static bool read_wave(struct item_quorum *q)
+{
+    uint64_t cold_bytes = q->asked == 0 ? COLD_BYTES : BUDGET_SMALL_BYTES + q->longest_bytes;
+    for (uint64_t bytes = 0;
+         q->st == 0 && q->asked < q->command->key_count && bytes < wave_bytes(q->item);
+         q->asked++) {
+        struct replica_read *read = &q->parts[q->asked].read;
+        *read = (struct replica_read){.key = q->command->keys[q->asked].key,
+                                      .need = q->asks,
+                                      .after = q->after,
+                                      .done = on_read};
+        if (q->asked + 1 < q->command->key_count)
+            bytes += record_bytes(q->item, &read->key, cold_bytes);
+        if (replica_read(quorum_replica(q->quorum), read) == 0)
+            q->left++;
+        else
+            q->st = ST_AGAIN;
+    }
+    return q->left > 0;
+}
+
 static void on_read(struct replica_read *read, int st, const struct record *record)
 {
     struct part *p = container_of(read, struct part, read);
     struct item_quorum *q = p->of;
     if (st == 0 && record != NULL)
-        record_encode(&p->record, record);
+        st = keep_found(p, *record);
     q->st = st != 0 ? st : q->st;
-    if (--q->left > 0)
+    if (--q->left > 0 || read_wave(q))
         return;
     struct serve_batch *b = q->item->batch;
     if (q->st != 0)
@@ -282,19 +358,8 @@ static void begin_read(struct item_quorum *q, const struct shown *after)
     }
     q->rows.get = get_found;
     q->item->state = ITEM_READS;
-    q->left = q->command->key_count;
-    for (unsigned n = 0; n < q->command->key_count; n++) {
-        struct part *p = &q->parts[n];
-        p->read.key = q->command->keys[n].key;
-        p->read.need = q->asks;
-        p->read.after = after;
-        p->read.done = on_read;
-        if (replica_read(r, &p->read) == 0)
-            continue;
-        q->st = ST_AGAIN;
-        q->left--;
-    }
-    if (q->left == 0)
+    q->after = after;
+    if (!read_wave(q))
         failed(q);
 }
 
@@ -624,6 +689,34 @@ static bool waits_for_start(struct serve_item *i, const struct quorum *q)
            serve_awaits_replica(i, timing_command_us(i->batch->front->node) / 2);
 }
 
+/* A request that sends or receives whole records waits for room as a long read does.
+ * While rows from disk are long or many, a cold one is
+ * fetched first, so that its length is known. *ret_bytes gets the memory to count. */
+static bool waits_for_memory(struct serve_item *i, const struct machine_quorum *command,
+                             uint64_t *ret_bytes)
+{
+    struct engine *e = i->batch->front->shard->engine;
+    const struct budget *budget = &i->batch->front->node->large.budget;
+    uint64_t bytes = 0;
+    if (command->write && !machine_quorum_builds(command) &&
+        !(command->command->flags & CMD_SIBLINGS))
+        return false;
+    bool wary = budget_is_tight(budget) || !engine_reads_ahead(e);
+    if (wary && command->key_count == 1 && i->rounds < UNREAD_ROUNDS) {
+        i->rows.done = on_rows;
+        if (cold_rows_ask(&i->rows, e, &command->keys[0].key)) {
+            i->rounds++;
+            i->state = ITEM_FETCHES;
+            return true;
+        }
+    }
+    for (unsigned n = 0; n < command->key_count && bytes < wave_bytes(i); n++)
+        bytes += record_bytes(i, &command->keys[n].key, wary ? COLD_BYTES : 0);
+    i->is_long |= bytes > budget->small_bytes;
+    *ret_bytes = RECORD_COPIES * bytes;
+    return i->is_long && serve_lacks_room(i);
+}
+
 void serve_quorum(struct serve_item *i)
 {
     struct front *f = i->batch->front;
@@ -652,8 +745,10 @@ void serve_quorum(struct serve_item *i)
         machine_quorum_free(command);
         return;
     }
+    uint64_t bytes = 0;
     if (waits_for_news(i, quorum) || waits_for_token(i, quorum_replica(quorum)) ||
-        waits_for_stamp(i, quorum) || waits_for_actor(i, quorum)) {
+        waits_for_stamp(i, quorum) || waits_for_actor(i, quorum) ||
+        waits_for_memory(i, command, &bytes)) {
         machine_quorum_free(command);
         return;
     }
@@ -671,6 +766,7 @@ void serve_quorum(struct serve_item *i)
         q->parts[n].notices.classes = s->notices != NULL ? s->notices->classes : 0;
     }
     i->quorum = q;
+    count_memory(q, bytes);
     /* INCR and EXPIRE build on the key's value, so they read it first where it may be old. */
     const struct shown *after = lacked(q);
     bool builds = after != NULL && machine_quorum_builds(command) && !PLANTED(shown_builds_unread);
@@ -706,6 +802,7 @@ void serve_quorum_free(struct serve_item *i)
         if (q->replies != NULL)
             buffer_free(&q->replies[n]);
     }
+    count_memory(q, 0);
     free(q->replies);
     machine_quorum_free(q->command);
     free(q);

@@ -38,6 +38,9 @@
 #define LATE_TEXT                                                                            \
     "TRYAGAIN the transaction, or long commands before it, ran for all of cluster-timeout: " \
     "nothing was carried out; give its keys one {hash tag}, or use a keyspace with PARTITIONS 1"
+#define NO_ROOM_TEXT                                                                   \
+    "TRYAGAIN other transactions held this node's memory for all of cluster-timeout: " \
+    "nothing was carried out; send fewer large ones at a time, or raise the node's memory"
 
 static uint64_t stamp_make(struct txn *t);
 
@@ -142,6 +145,27 @@ static void again(struct txn *t)
     pause_us += t->id.stamp % 7 * (PAUSE_US / 4);
     pause_us = pause_us < PAUSE_US_MAX ? pause_us : PAUSE_US_MAX;
     env->ops->timer(env, &t->timer, front_now_us(t->front) + pause_us);
+}
+
+static void await_room(struct txn *t)
+{
+    if (t->patient && !t->orphan)
+        txn_set_deadlines(t);
+    if (over_due(t))
+        fail_text(t, NO_ROOM_TEXT);
+    else
+        again(t);
+}
+
+bool txn_gives_way(struct txn *t)
+{
+    if (txn_room_keep(t))
+        return false;
+    txn_step_begin(t); /* frees the answers */
+    txn_overlay_forget(&t->overlay);
+    await_room(t);
+    release(t);
+    return true;
 }
 
 /* A full disk has refused the locks. Only a run can tell whether the transaction is a move. */
@@ -595,14 +619,15 @@ static void lock(struct txn *t, const struct txn_part *only)
 
 static void read_nodes(struct txn *t)
 {
-    if (t->overlay.node_bytes > (uint64_t)TXN_NODE_MEBIBYTES_MAX << 20) {
+    uint64_t most = txn_overlay_node_bytes_max(&t->overlay);
+    if (t->overlay.node_bytes > most) {
         if (try_yield(t))
             return;
         char text[256];
         snprintf(text, sizeof(text),
                  "ERR the transaction reads more than %u MiB of collections: give its keys one "
                  "{hash tag}, or use a keyspace with PARTITIONS 1",
-                 TXN_NODE_MEBIBYTES_MAX);
+                 (unsigned)(most >> 20));
         refuse_limit(t, text);
         return;
     }
@@ -628,6 +653,8 @@ static void gather(struct txn *t)
         refuse_limit(t, text);
         return;
     }
+    if (txn_gives_way(t))
+        return;
     for (unsigned i = 0; i < txn_part_count(t); i++) {
         const struct txn_part *part = txn_part_of(t, i);
         if (part_lacks_locks(t, part)) {
@@ -777,6 +804,10 @@ void txn_start(struct txn *t)
     struct shard *s = t->front->shard;
     if ((unlikely(t->overlay.asks) && fails_late(t)) || puts_off(t, txn_start))
         return;
+    if (!txn_room_take(t)) {
+        await_room(t);
+        return;
+    }
     if (renew(t) < 0) {
         fail_text(t, "NOKEYSPACE the keyspace was dropped meanwhile: nothing was done");
         return;

@@ -87,6 +87,8 @@ bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH */
 void txn_free_all(struct reach *r);
 /* Of keys and values in one partition: more is not sent, lest links are held up. */
 uint64_t txn_part_bytes_max(const struct front *f);
+/* The memory to reserve for a transaction's rows before it begins. */
+uint64_t txn_expected_bytes(const struct front *f);
 /* Whether this shard is still at it, as its coordinator. */
 bool txn_coordinated(const struct reach *r, const struct machine_txn *id);
 

@@ -20,6 +20,7 @@ static void destroy(struct txn *t)
     if (t->timer.armed)
         env->ops->timer_cancel(env, &t->timer);
     list_remove(&t->link);
+    txn_room_end(t);
     route_free(t->route);
     txn_overlay_free(&t->overlay);
     caller_free(t->caller);
@@ -88,15 +89,23 @@ struct txn *txn_create(struct front *f, struct buffer *bytes)
     return NULL;
 }
 
-bool txn_go(struct txn *t, void (*done)(void *owner), void *owner)
+void txn_set_deadlines(struct txn *t)
 {
     uint64_t life_us = front_now_us(t->front) + MACHINE_TXN_COORDINATED_US;
-    t->done = done;
-    t->owner = owner;
+    if (t->patient)
+        t->last_us = t->commit_due_us = UINT64_MAX;
     t->due_us = reach_due_us(t->front);
     txn_limit_commit(t, t->due_us);
     t->due_us = t->due_us < life_us ? t->due_us : life_us;
     txn_set_last_us(t, life_us);
+}
+
+bool txn_go(struct txn *t, void (*done)(void *owner), void *owner)
+{
+    t->done = done;
+    t->owner = owner;
+    t->patient = t->last_us == UINT64_MAX;
+    txn_set_deadlines(t);
     t->then = txn_start;
     t->ready = true;
     t->starting = true;

@@ -16,7 +16,7 @@
 #include "machine/machine_item.h"
 #include "types/nodes.h"
 
-#define AHEAD_BYTES_MAX      ((TXN_NODE_MEBIBYTES_MAX << 20) / 2)
+#define NODE_BYTES_MAX       (UINT64_C(128) << 20)
 #define DESCEND_US_MIN       10000 /* for each request; shorter reruns read no subtrees */
 #define DESCEND_BYTES_PER_US 100   /* about the speed of reading nodes */
 #define TINY_DESCEND_BYTES   1024  /* with debug-tiny-nodes, after reruns of any length */
@@ -98,6 +98,12 @@ unsigned txn_overlay_count(const struct txn_overlay *o)
 struct txn_row *txn_overlay_row(const struct txn_overlay *o, unsigned i)
 {
     return ((struct txn_row **)(void *)o->rows.data)[i];
+}
+
+uint64_t txn_overlay_node_bytes_max(const struct txn_overlay *o)
+{
+    uint64_t bytes = weight_bytes_max(o->front->node);
+    return bytes < NODE_BYTES_MAX ? bytes : NODE_BYTES_MAX;
 }
 
 void txn_overlay_know(struct txn_overlay *o, struct txn_row *row, const struct record *record)
@@ -281,7 +287,8 @@ static uint64_t descend_bytes_max(const struct txn_overlay *o)
     uint64_t bytes = o->reruns.ran_us * DESCEND_BYTES_PER_US;
     if (o->reruns.ran_us < DESCEND_US_MIN * (uint64_t)o->requests)
         return settings->debug_tiny_nodes ? TINY_DESCEND_BYTES : 0;
-    return bytes < AHEAD_BYTES_MAX ? bytes : AHEAD_BYTES_MAX;
+    uint64_t most = txn_overlay_node_bytes_max(o) / 2;
+    return bytes < most ? bytes : most;
 }
 
 /* A malformed node is skipped. The next run reports it. */
@@ -475,8 +482,8 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
     uint64_t others = 2 * overlay_bytes(o->writes) + first; /* the weight of earlier requests */
     m->reply.version = q->version;
     run->rows.weight = (struct reserve_weight){.measures = o->moves_only};
-    run->rows.ahead =
-        (struct tree_ahead){.bytes = &o->reruns.ahead_bytes, .bytes_max = AHEAD_BYTES_MAX};
+    run->rows.ahead = (struct tree_ahead){.bytes = &o->reruns.ahead_bytes,
+                                          .bytes_max = txn_overlay_node_bytes_max(o) / 2};
     uint32_t n = 0;
     for (; n < q->commands && !run->stopped; n++) {
         run_command(run, q->caller);

@@ -16,8 +16,6 @@
 
 #define TXN_SHARED_BYTES (1u << 20) /* of writes, or of replies: then no further request runs */
 #define TXN_SHARED_US    20000      /* the same for its time */
-/* Tree nodes that a transaction may read. Read-ahead takes at most half of this. */
-#define TXN_NODE_MEBIBYTES_MAX 128
 
 struct txn_row {
     struct key key;
@@ -102,3 +100,6 @@ bool txn_overlay_written(const struct txn_overlay *o, const struct txn_row *row,
 /* The conditions on keys of the partition are appended; how many they are. */
 unsigned txn_overlay_conditions(const struct txn_overlay *o, uint16_t partition,
                                 struct buffer *out);
+
+/* The bytes of tree nodes that a transaction may read. Read-ahead takes at most half of this. */
+uint64_t txn_overlay_node_bytes_max(const struct txn_overlay *o);

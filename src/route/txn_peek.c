@@ -96,7 +96,7 @@ static void records_back(struct txn *t)
         try_again(t);
     else if (PLANTED(atomic_one_round))
         finish(t);
-    else
+    else if (!txn_gives_way(t))
         ask_all(t, versions_back);
 }
 

@@ -3,6 +3,7 @@
  *   txn_driver.c  the lifetime of a transaction, and the loop that runs its steps
  *   txn.c         the protocol: locks, commands, intents, the decision
  *   txn_peek.c    reads in two rounds, without locks
+ *   txn_room.c    counts the rows in the node's budget
  *   txn_steps.c   encodes each step's requests to the partitions, and decodes their answers */
 #pragma once
 
@@ -50,9 +51,12 @@ struct txn {
     bool broken;    /* a condition failed; it only remains to record that at home */
     bool uncertain; /* a COMMIT may have been applied */
     bool recalled;  /* its number was looked up where earlier layouts kept it (recall.h) */
+    bool patient;   /* its owner has set no deadline, so waits for memory count against none */
     bool apart, contends, rehomed;
-    uint64_t yields;       /* txn_set_yields(): the database's bit, while it may yield */
-    uint64_t yield_due_us; /* the deadline of the request that would replace it */
+    uint64_t yields;        /* txn_set_yields(): the database's bit, while it may yield */
+    uint64_t yield_due_us;  /* the deadline of the request that would replace it */
+    uint64_t wanted_bytes;  /* the most memory that an attempt has needed */
+    uint64_t counted_bytes; /* in the budget: wanted_bytes, or 0 while it waits for that */
     struct route *route;
     unsigned rests; /* that it has waited for: eval_wake_us() */
     struct env_timer timer;
@@ -79,10 +83,17 @@ static inline const struct txn_request *txn_requests(const struct txn *t)
     return (const struct txn_request *)(const void *)t->requests.data;
 }
 
-void txn_start(struct txn *t); /* the first step of each attempt */
-bool txn_peek(struct txn *t);  /* begins an attempt without locks, or returns false */
+void txn_set_deadlines(struct txn *t); /* counted from now */
+void txn_start(struct txn *t);         /* the first step of each attempt */
+bool txn_peek(struct txn *t);          /* begins an attempt without locks, or returns false */
+/* Call when rows have come. true: the attempt has ended for lack of memory. */
+bool txn_gives_way(struct txn *t);
 void txn_settle_done(struct txn *t);
 void txn_fail_or_again(struct txn *t, const struct txn_part *part);
+
+bool txn_room_take(struct txn *t); /* before an attempt. false: it has to wait */
+bool txn_room_keep(struct txn *t); /* when rows have come. false: the attempt has to end */
+void txn_room_end(struct txn *t);
 
 /* Builds `parts` from the overlay's rows, and chooses the home. */
 void txn_parts_make(struct txn *t);

@@ -4,8 +4,11 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "call/weight.h"
 #include "command/front_state.h"
 #include "route/recall.h"
+
+#define ANSWER_HEADS_BYTES (1u << 20)
 
 static bool row_lacks_lock(const struct txn_row *row)
 {
@@ -182,6 +185,8 @@ bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint
     part->item =
         route_add(t->route, part->partition, op != MACHINE_NODES && op != MACHINE_PEEK, &out);
     part->asked = true;
+    if (machine_op_locks(op) || op == MACHINE_PEEK) /* the values of two full partitions fit */
+        route_limit_results(t->route, weight_bytes_max(t->front->node) / 2 + ANSWER_HEADS_BYTES);
     machine_write_head(out, &head);
     machine_write_txn(out, &t->id, flags, op == MACHINE_PEEK ? part->puts : t->time, others,
                       other_count);

@@ -97,6 +97,11 @@ void engine_cache_recall(struct engine *e, unsigned rounds)
     e->limit.recalled_until_ms = e->now_ms + RECALL_MS;
 }
 
+bool engine_cache_is_recalled(const struct engine *e)
+{
+    return e->now_ms < e->limit.recalled_until_ms;
+}
+
 void engine_limit_loads(struct engine *e, struct engine *first, uint64_t bytes)
 {
     CHECK(e->all_loaded == NULL || e->all_loaded == &first->all_loaded_bytes);
@@ -156,7 +161,7 @@ static void cache_yield(struct engine *e)
     uint64_t unflushed = engine_unflushed_bytes(e), table_bytes = e->options.table_bytes;
     uint64_t cache_bytes = less(e->options.cache_bytes, indexes);
     l->table_bytes = table_bytes;
-    bool recalled = e->now_ms < l->recalled_until_ms;
+    bool recalled = engine_cache_is_recalled(e);
     uint64_t loans = recalled ? 0 : l->lent_bytes + l->yielded_bytes;
     if (l->pooled && (recalled || l->lent_bytes <= e->options.cache_bytes / POOL_LOAN_PART)) {
         table_bytes = unflushed;

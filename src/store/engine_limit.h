@@ -29,6 +29,7 @@ void engine_cache_yield(struct engine *e, uint64_t bytes);
 /* Call when a command has fetched its rows `rounds` times in vain. After a few, both loans are void
  * for some seconds, so that no command is refused because of them. */
 void engine_cache_recall(struct engine *e, unsigned rounds);
+bool engine_cache_is_recalled(const struct engine *e);
 /* Nothing is evicted within a turn. So once the reads of all shards have loaded this much,
  * further rows are ST_COLD until the caches have made room. Fetches wait likewise at a quarter of
  * it. The engine of the first shard keeps the count. Without this call there is no limit. */

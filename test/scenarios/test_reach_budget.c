@@ -297,6 +297,36 @@ static void test_paused_write_holds_only_itself(void **state)
     end();
 }
 
+/* Each one's rows pass the ceiling, so all but the oldest release their locks and try again. */
+static void test_transactions_give_way(void **state)
+{
+    struct client *c[6];
+    char line[64];
+    start(41);
+    budget_resize(&large_of(4)->budget, 256 << 20); /* sessions don't wait */
+    large_of(4)->machine_bytes = 1 << 20;
+    for (unsigned i = 0; i < ARRAY_SIZE(c); i++) {
+        c[i] = client_connect(&rig, 4);
+        snprintf(line, sizeof(line), "SETRANGE {a}%u 99999 %u", i, i);
+        client_expect(c[i], line, ":100000\r\n");
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(c); i++) {
+        snprintf(line, sizeof(line), "RENAME {a}%u {b}%u\r\n", i, i);
+        send_text(c[i], line);
+    }
+    rig_run(&rig, 2000000);
+    assert_true(host_of(&rig, 4)->on.node->metrics[0].request_memory_waits >= ARRAY_SIZE(c) / 2);
+    for (unsigned i = 0; i < ARRAY_SIZE(c); i++) {
+        char reply[32];
+        assert_true(slice_equal(buffer_slice(&c[i]->out), slice_str("+OK\r\n")));
+        snprintf(line, sizeof(line), "EXISTS {a}%u\r\nGETRANGE {b}%u -1 -1", i, i);
+        snprintf(reply, sizeof(reply), ":0\r\n$1\r\n%u\r\n", i);
+        client_expect(c[i], line, reply);
+        client_free(c[i]);
+    }
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -310,6 +340,7 @@ int main(void)
         cmocka_unit_test(test_older_askers_get_long_shares),
         cmocka_unit_test(test_dropped_read_counts_once),
         cmocka_unit_test(test_paused_write_holds_only_itself),
+        cmocka_unit_test(test_transactions_give_way),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
