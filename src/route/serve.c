@@ -1,5 +1,6 @@
 #include "route/serve.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/planted.h"
@@ -282,8 +283,11 @@ static void on_applied(struct group_proposal *p, int st, struct slice result)
     if (st == 0 && result.len > 0 && result.data[0] == MACHINE_LOCKED && !i->tries_locks) {
         item_met(i, result);
     } else if (st == 0 && i->tells && result.len > txn_part_bytes_max(f)) {
-        serve_refuse(i, "ERR what the transaction reads in one partition is longer than "
-                        "cluster-command-bytes-max");
+        char text[160];
+        snprintf(text, sizeof(text),
+                 "ERR what the transaction reads in one partition is longer than %s",
+                 txn_part_limit_name(f));
+        serve_refuse(i, text);
     } else if (i->state == ITEM_TICKS && st == 0) {
         i->state = ITEM_WAITS;
     } else if (st != 0) {

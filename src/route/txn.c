@@ -100,8 +100,8 @@ static void refuse_long(struct txn *t)
     char text[256];
     snprintf(text, sizeof(text),
              "ERR the transaction's keys and values in one partition are longer than "
-             "cluster-command-bytes-max (%" PRIu64 " bytes): write less at a time",
-             txn_part_bytes_max(t->front));
+             "%s (%" PRIu64 " bytes): write less at a time",
+             txn_part_limit_name(t->front), txn_part_bytes_max(t->front));
     refuse_limit(t, text);
 }
 

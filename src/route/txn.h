@@ -87,6 +87,7 @@ bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH */
 void txn_free_all(struct reach *r);
 /* Of keys and values in one partition: more is not sent, lest links are held up. */
 uint64_t txn_part_bytes_max(const struct front *f);
+const char *txn_part_limit_name(const struct front *f); /* for errors */
 /* Whether this shard is still at it, as its coordinator. */
 bool txn_coordinated(const struct reach *r, const struct machine_txn *id);
 

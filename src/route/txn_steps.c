@@ -78,6 +78,13 @@ uint64_t txn_part_bytes_max(const struct front *f)
     return bytes < MACHINE_TXN_BYTES_MAX ? bytes : MACHINE_TXN_BYTES_MAX;
 }
 
+const char *txn_part_limit_name(const struct front *f)
+{
+    return large_command_bytes_max(f->node) <= MACHINE_TXN_BYTES_MAX
+               ? "cluster-command-bytes-max"
+               : "a fixed limit below cluster-command-bytes-max";
+}
+
 void txn_step_begin(struct txn *t)
 {
     route_free(t->route);
