@@ -153,7 +153,8 @@ struct scan_options {
     struct slice pattern;
     int64_t count;
     bool members_only;
-    int64_t steps; /* remaining budget for matching */
+    int64_t steps;   /* remaining budget for matching */
+    bool persistent; /* a hash with field TTLs is refused */
 };
 
 static bool parse_scan_options(struct call *c, enum head_type type, struct scan_options *options)
@@ -166,6 +167,8 @@ static bool parse_scan_options(struct call *c, enum head_type type, struct scan_
             valid = options->count > 0;
         } else if (has_value && call_arg_is(c, i, "match")) {
             options->pattern = call_arg(c, ++i);
+        } else if (type == TYPE_HASH && call_arg_is(c, i, "persistent")) {
+            options->persistent = true;
         } else if (type != TYPE_HASH && call_arg_is(c, i, "novalues") && call_redis_74(c)) {
             reply_error(c, "ERR NOVALUES option can only be used in HSCAN");
             return false;
@@ -198,13 +201,19 @@ void elements_scan(struct call *c, enum head_type type)
 {
     OPEN_KEY_AUTO struct open_key k = {0};
     struct scan_options options = {slice_str("*"), SCAN_COUNT_DEFAULT, type == TYPE_SET,
-                                   MATCH_STEPS};
+                                   MATCH_STEPS, false};
     struct collection_walk walk, counting;
     struct element element;
     uint64_t cursor, matches = 0;
     if (!call_arg_cursor(c, 2, &cursor) || !call_open(c, call_key(c, 1), type, &k) ||
         (k.found && !parse_scan_options(c, type, &options)))
         return;
+    if (options.persistent && head_has_ttls(&k.collection.nodes.head)) {
+        reply_error(
+            c,
+            "ERR fields of this hash have TTLs: omit PERSISTENT, and read them with HPEXPIRETIME");
+        return;
+    }
     cursor = collection_scan(&k.collection, cursor, (uint64_t)options.count, &walk);
     for (counting = walk; next_match(c, &counting, &options, &element);)
         matches++;

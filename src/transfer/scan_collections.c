@@ -93,13 +93,26 @@ static int learn_field_ttls(struct scan_collections *s)
     return st;
 }
 
+/* For a user that may not run HPEXPIRETIME. Torc tells it whether a hash has any field TTL. */
+static bool is_persistent(struct scan_collections *s, struct slice key)
+{
+    REPLY_AUTO struct resp_reply page = {0};
+    const struct slice argv[] = {slice_str("HSCAN"),     key,
+                                 slice_str("0"),         slice_str("COUNT"),
+                                 slice_str("1"),         slice_str("NOVALUES"),
+                                 slice_str("PERSISTENT")};
+    return call(s, ARRAY_SIZE(argv), argv, &page) >= 0 &&
+           (page.type != RESP_REPLY_ERROR || is_gone(&page));
+}
+
 /* Gets the expiry of each field of a page. *times stays empty if the server has no field TTLs. */
 static int read_expiries(struct scan_collections *s, const struct pages *p,
                          const struct resp_reply *pairs, struct resp_reply *times)
 {
     bool first = s->field_ttls == FIELD_TTLS_UNKNOWN;
     int st = first ? learn_field_ttls(s) : 0;
-    if (st < 0 || s->field_ttls == FIELD_TTLS_NONE)
+    if (st < 0 || s->field_ttls == FIELD_TTLS_NONE ||
+        (s->field_ttls == FIELD_TTLS_DENIED && is_persistent(s, p->key)))
         return st;
     size_t count = pairs->count / 2;
     char number[NUMBER_TEXT_MAX];
@@ -113,6 +126,10 @@ static int read_expiries(struct scan_collections *s, const struct pages *p,
     st = call(s, 4 + count, argv, times);
     if (st < 0 || is_gone(times) || times->count == count)
         return st;
+    if (client_error_is(times, "NOPERM") && is_persistent(s, p->key)) {
+        s->field_ttls = FIELD_TTLS_DENIED;
+        return 0;
+    }
     if (!first || !client_error_is(times, "ERR"))
         return scan_unexpected(s->from, "HPEXPIRETIME", times, s->maker.failure);
     s->field_ttls = FIELD_TTLS_NONE; /* the server lacks the command */

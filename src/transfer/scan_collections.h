@@ -14,7 +14,7 @@ struct scan_key {
     struct entry_view entry; /* its name and expiry */
 };
 
-enum field_ttls { FIELD_TTLS_UNKNOWN, FIELD_TTLS_NONE, FIELD_TTLS_SOME };
+enum field_ttls { FIELD_TTLS_UNKNOWN, FIELD_TTLS_NONE, FIELD_TTLS_SOME, FIELD_TTLS_DENIED };
 
 struct scan_collections {
     const struct scan_from *from;
