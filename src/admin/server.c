@@ -6,6 +6,7 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "command/access/flush_log.h"
+#include "command/access/permit.h"
 #include "command/atomic/watch.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"
@@ -46,10 +47,12 @@ void cmd_flushall(struct call *c)
 {
     if (!parse_flush(c) || !ids_left(c, NODE_SPACES))
         return;
+    uint64_t spared = permit_flushall_spares(c->session);
     for (unsigned db = 0; db < NODE_SPACES; db++)
-        watch_before_change(c, db, db);
+        if (!(spared >> db & 1))
+            watch_before_change(c, db, db);
     flush_log_standalone(c, c->db);
-    node_flush_all(c->node, c->shard);
+    node_flush_all(c->node, c->shard, spared);
     c->gate = c->shard->turn;
     reply_ok(c);
 }

@@ -478,7 +478,7 @@ void node_space_rehome(struct node *node, struct shard *s, unsigned db,
                        uint16_t home);                                 /* flushes */
 void node_space_drop(struct node *node, struct shard *s, unsigned db); /* none of the numbers */
 void node_flush_db(struct node *node, struct shard *s, unsigned db);
-void node_flush_all(struct node *node, struct shard *s);
+void node_flush_all(struct node *node, struct shard *s, uint64_t spared_dbs);
 void node_swap_db(struct node *node, struct shard *s, unsigned a, unsigned b);
 
 /* In a cluster its log says what keyspaces there are; not written to this node's log. Rows of those

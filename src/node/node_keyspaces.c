@@ -238,11 +238,11 @@ void node_flush_db(struct node *node, struct shard *s, unsigned db)
     node_space_rehome(node, s, db, node_home(node, db));
 }
 
-void node_flush_all(struct node *node, struct shard *s)
+void node_flush_all(struct node *node, struct shard *s, uint64_t spared_dbs)
 {
     struct node_keyspaces k = node->keyspaces;
     for (unsigned db = 0; db < NODE_SPACES; db++)
-        if (k.id[db] != NODE_SPACE_NONE)
+        if (k.id[db] != NODE_SPACE_NONE && !(spared_dbs >> db & 1))
             k.id[db] = k.next_id++;
     keyspaces_change(node, s, &k);
 }

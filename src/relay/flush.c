@@ -41,6 +41,9 @@
  * Stamps also need WIRE_FEATURE_FLUSHES. Once that is on, no older build can join. So a FLUSHDB
  * switches it on only if the setting flush-stamps is yes, and all members support it.
  *
+ * The cluster log flushes one keyspace or all. So a FLUSHALL that spares one (access/permit.h)
+ * proposes a flush for each of the others in turn, and then closes them together.
+ *
  * KEYSPACE ALTER ... PARTITIONS is a flush whose new incarnation has another home. A command for
  * the closed incarnation went to the wrong partition then, and is rerouted (route/reroute.h). To
  * spare later commands that delay, the reply also waits until the other members know of the change.
@@ -62,6 +65,7 @@
 #include "cluster/cluster_setting.h"
 #include "cluster/cluster_spread.h"
 #include "command/access/flush_log.h"
+#include "command/access/permit.h"
 #include "command/pending.h"
 #include "group/quorums.h"
 #include "machine/machine_history.h"
@@ -79,6 +83,9 @@
 #define UNCONFIRMED_TEXT                                                                        \
     "UNCERTAIN the flush is decided and takes effect, but not all partitions have confirmed it" \
     " in time: until they do, reads there may show keys from before"
+
+#define PARTIAL_TEXT \
+    "UNCERTAIN some keyspaces were flushed, and others may not be: send FLUSHALL again"
 
 #define SESSIONS_TEXT \
     "TRYAGAIN not all partitions could be told that the sessions of numbered requests are over"
@@ -102,6 +109,8 @@ struct flush {
     struct env_timer timer; /* polls until this shard's view reaches `epoch` */
     uint64_t due_us;
     uint64_t dbs;        /* bitmask of databases */
+    uint64_t spared;     /* if not 0, `dbs` grows until it has all other databases */
+    uint64_t stamp;      /* 0: none */
     struct route *route; /* to the groups */
     struct flush_request request;
 };
@@ -228,20 +237,6 @@ static void flush_close(struct flush *x)
         on_closed(x);
 }
 
-/* Waits until this shard's view reaches x->epoch, then notifies the groups. */
-static void flush_look(struct env_timer *timer)
-{
-    struct flush *x = container_of(timer, struct flush, timer);
-    struct front *f = x->front;
-    reach_look(f);
-    if (cluster_state_epoch(f->reach->view->state) >= x->epoch)
-        flush_close(x);
-    else if (front_now_us(f) >= x->due_us || f->reach->view->removed)
-        flush_fail(x, UNCONFIRMED_TEXT);
-    else
-        f->shard->env->ops->timer(f->shard->env, timer, front_now_us(f) + VIEW_WAIT_US);
-}
-
 static void on_decided(struct cluster_proposal *p, int st, const struct cluster_result *result);
 
 static void propose(struct flush *x, const struct cluster_command *command)
@@ -253,15 +248,57 @@ static void propose(struct flush *x, const struct cluster_command *command)
     cluster_propose(x->front->shard, &x->proposal, buffer_slice(&bytes));
 }
 
+static struct cluster_command flush_command(uint32_t keyspace, uint64_t epoch, uint64_t stamp)
+{
+    if (stamp != 0)
+        return (struct cluster_command){.code = CLUSTER_QUORUM_FLUSH,
+                                        .quorum_flush = {keyspace, epoch, stamp}};
+    return (struct cluster_command){.code = CLUSTER_KEYSPACE_FLUSH,
+                                    .keyspace_flush = {keyspace, epoch}};
+}
+
+/* For a FLUSHALL that spares a keyspace. Returns false if no other is left. */
+static bool propose_next(struct flush *x)
+{
+    for (unsigned db = 0; x->spared != 0 && db < NODE_SPACES; db++) {
+        const struct cluster_keyspace *k = cluster_view_db(x->front->shard->view, db);
+        if (k == NULL || ((x->dbs | x->spared) >> db & 1))
+            continue;
+        const struct cluster_command command = flush_command(k->id, 0, x->stamp);
+        x->dbs |= UINT64_C(1) << db;
+        x->due_us = reach_due_us(x->front);
+        x->request.command = NULL; /* it is recorded */
+        propose(x, &command);
+        return true;
+    }
+    return false;
+}
+
+/* Waits until this shard's view reaches x->epoch, then notifies the groups. */
+static void flush_look(struct env_timer *timer)
+{
+    struct flush *x = container_of(timer, struct flush, timer);
+    struct front *f = x->front;
+    reach_look(f);
+    if (propose_next(x)) /* the view has a new keyspace */
+        return;
+    if (cluster_state_epoch(f->reach->view->state) >= x->epoch)
+        flush_close(x);
+    else if (front_now_us(f) >= x->due_us || f->reach->view->removed)
+        flush_fail(x, UNCONFIRMED_TEXT);
+    else
+        f->shard->env->ops->timer(f->shard->env, timer, front_now_us(f) + VIEW_WAIT_US);
+}
+
 /* Proposes x->then. `stamp` is false if the feature was refused because an older member has joined;
  * the flush then has no stamp. */
 static void begin_now(struct flush *x, bool stamp)
 {
     struct cluster_command then = x->then;
-    if (!stamp)
-        then = (struct cluster_command){.code = CLUSTER_KEYSPACE_FLUSH,
-                                        .keyspace_flush = {.keyspace = then.quorum_flush.keyspace,
-                                                           .epoch = then.quorum_flush.epoch}};
+    if (!stamp) {
+        then = flush_command(then.quorum_flush.keyspace, then.quorum_flush.epoch, 0);
+        x->stamp = 0;
+    }
     x->then.code = 0;
     propose(x, &then);
 }
@@ -273,10 +310,21 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
     if (x->then.code == 0)
         flush_log_decided(x->front->node, &x->request, st, result);
     bool on = st == 0 && (result->st == 0 || result->st == ST_EXISTS); /* for a feature proposal */
+    bool follows = x->spared != 0 && x->epoch != 0; /* an earlier keyspace was flushed */
+    bool flushed = x->spared != 0 && x->then.code == 0 && st == 0 &&
+                   (result->st == 0 || (follows && result->st == ST_NOTFOUND));
+    if (flushed && result->st == 0)
+        x->epoch = result->epoch;
+    if (flushed && propose_next(x))
+        return;
     if (x->then.code != 0 && st == 0 && (on || !(x->rehomes || x->history))) {
         begin_now(x, on); /* even if the client is gone */
     } else if (x->call == NULL) {
         flush_free(x);
+    } else if (flushed) {
+        flush_look(&x->timer);
+    } else if (follows) {
+        flush_fail(x, PARTIAL_TEXT);
     } else if (st == ST_CLOSED) {
         reply_error(x->call, "CLUSTERDOWN the cluster log has no leader: %s",
                     x->sessions  ? "no session was ended"
@@ -335,24 +383,22 @@ static void flush(struct call *c, bool all)
     if (!route_layer_known(c))
         return;
     const struct cluster_keyspace *k = cluster_view_db(r->view, c->db);
-    const uint32_t keyspace = all ? 0 : k->id;
+    const uint64_t spared = all ? permit_flushall_spares(c->session) : 0;
+    const uint32_t keyspace = spared != 0 ? cluster_view_db(r->view, 0)->id : all ? 0 : k->id;
     const uint64_t epoch = all ? 0 : k->epoch;
     uint64_t dbs = UINT64_C(1) << c->db;
     for (unsigned db = 0; all && db < NODE_SPACES; db++)
         if (r->spaces.keyspace[db] != 0)
             dbs |= UINT64_C(1) << db;
     session_touch_all(c->session, UINT64_C(1) << c->db);
-    struct cluster_command command = {.code = CLUSTER_KEYSPACE_FLUSH,
-                                      .keyspace_flush = {.keyspace = keyspace, .epoch = epoch}};
     uint64_t stamp =
         has_stamp(r, dbs) ? quorums_flush_stamp(c->shard->node->groups[c->shard->id]) : 0;
-    if (stamp != 0)
-        command = (struct cluster_command){
-            .code = CLUSTER_QUORUM_FLUSH,
-            .quorum_flush = {.keyspace = keyspace, .epoch = epoch, .stamp = stamp}};
+    const struct cluster_command command = flush_command(keyspace, epoch, stamp);
     const struct flush_request request = flush_log_request(c, slice_str(all ? "*" : k->name));
     struct flush *x = begin_behind(c, WIRE_FEATURE_FLUSHES, stamp != 0, &command);
-    x->dbs = dbs;
+    x->dbs = spared != 0 ? 1 : dbs;
+    x->spared = spared;
+    x->stamp = stamp;
     x->request = request;
 }
 
@@ -362,9 +408,7 @@ void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16
         .code = CLUSTER_HOME_FLUSH,
         .home_flush = {.keyspace = k->id, .epoch = k->epoch, .home = home}};
     if (home == k->home) /* needs no feature; the epoch guards against an old view */
-        command =
-            (struct cluster_command){.code = CLUSTER_KEYSPACE_FLUSH,
-                                     .keyspace_flush = {.keyspace = k->id, .epoch = k->epoch}};
+        command = flush_command(k->id, k->epoch, 0);
     session_touch_all(c->session, UINT64_C(1) << k->place);
     const struct flush_request request = flush_log_request(c, slice_str(k->name));
     struct flush *x = begin_behind(c, WIRE_FEATURE_HOMES, home != k->home, &command);

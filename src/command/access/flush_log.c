@@ -5,12 +5,14 @@
 
 #include "base/logger.h"
 #include "cluster/cluster_look.h"
+#include "command/access/permit.h"
 #include "node/flush_events.h"
 
 struct flush_request flush_log_request(const struct call *c, struct slice keyspace)
 {
     const struct cluster_view *view = c->shard->view;
     struct flush_request r = {.command = c->command, .at_ms = front_wall_ms(c->front)};
+    r.spares_etcd = c->command->does == DO_flushall && permit_flushall_spares(c->session) != 0;
     snprintf(r.keyspace, sizeof(r.keyspace), "%.*s", (int)keyspace.len,
              (const char *)keyspace.data);
     snprintf(r.user, sizeof(r.user), "%s", c->session->user->name);
@@ -30,6 +32,8 @@ static void record(struct node *node, const struct flush_request *r, bool certai
     buffer_printf(&text, "User %s %s%s %s%s", r->user, certain ? "" : "may have ",
                   drops ? "dropped" : "flushed", all ? "all keyspaces" : "keyspace ",
                   all ? "" : r->keyspace);
+    if (r->spares_etcd)
+        buffer_append_str(&text, " but etcd's");
     if (r->node[0] != '\0')
         buffer_printf(&text, " through node %s", r->node);
     flush_events_add(node->flush_events, r->at_ms, buffer_slice(&text));

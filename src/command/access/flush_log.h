@@ -12,6 +12,7 @@
 struct flush_request {
     const struct command *command; /* NULL: there is nothing to record */
     uint64_t at_ms;
+    bool spares_etcd;
     char keyspace[NODE_SPACE_NAME_BYTES_MAX + 1]; /* "*": all */
     char user[USER_NAME_BYTES_MAX + 1], client[SESSION_ADDRESS_BYTES];
     char node[CLUSTER_NAME_BYTES_MAX + 1]; /* "": standalone */

@@ -10,6 +10,7 @@
 #include "command/sentinel.h"
 #include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
+#include "etcd/commands.h"
 #include "node/config.h"
 
 /* --- refusals --- */
@@ -69,12 +70,10 @@ static bool may_run(const struct user *u, const struct slice *argv, int argc)
     return rights_check(u, command_resolve(argv, argc), argv, argc, &arg) == RIGHTS_YES;
 }
 
-/* Whether the user could select that keyspace on the client port. */
-static bool may_choose(const struct front *f, const struct user *u, struct slice name)
+bool permit_keyspace(const struct front *f, const struct user *u, int db)
 {
-    const struct slice use[] = {slice_str("keyspace"), slice_str("use"), name};
-    int db = db_by_name(f->shard, name);
-    if (db == 0 || may_run(u, use, ARRAY_SIZE(use)))
+    const struct slice use[] = {slice_str("keyspace"), slice_str("use"), slice_str("any")};
+    if (db == 0 || u->unrestricted || may_run(u, use, ARRAY_SIZE(use)))
         return true;
     if (db < 0)
         return false;
@@ -85,12 +84,30 @@ static bool may_choose(const struct front *f, const struct user *u, struct slice
     return db_by_number(f->shard, number) == db && may_run(u, select, ARRAY_SIZE(select));
 }
 
+static int etcd_db(const struct front *f)
+{
+    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
+    return db_by_name(f->shard, slice_str(settings->etcd_keyspace));
+}
+
 bool permit_etcd_port(const struct front *f, const struct user *u, const struct command *cmd,
                       const struct slice *argv, int argc)
 {
-    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     return cmd->group != GROUP_ETCD || rights_by_name(u, cmd, argv, argc) ||
-           may_choose(f, u, slice_str(settings->etcd_keyspace));
+           permit_keyspace(f, u, etcd_db(f));
+}
+
+uint64_t permit_flushall_spares(const struct session *s)
+{
+    int db = etcd_db(s->front);
+    if (db < 0 || (unsigned)db == s->db || permit_keyspace(s->front, s->user, db))
+        return 0;
+    const struct slice argv[] = {slice_str("etcd"), slice_str(""), slice_str(ETCD_STORE_KEY)};
+    for (const struct command *cmd = command_table; cmd < command_table + command_table_len; cmd++)
+        if (cmd->group == GROUP_ETCD && cmd->first > 0 &&
+            rights_by_name(s->user, cmd, argv, ARRAY_SIZE(argv)))
+            return 0;
+    return UINT64_C(1) << db;
 }
 
 /* The wording of Redis 7.4. */

@@ -27,6 +27,11 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
  * names it or its key, or the right to choose that keyspace. permit_command() includes this. */
 bool permit_etcd_port(const struct front *f, const struct user *u, const struct command *cmd,
                       const struct slice *argv, int argc);
+/* Whether the user could select that keyspace. `db` is -1 for one that this node does not know. */
+bool permit_keyspace(const struct front *f, const struct user *u, int db);
+/* The keyspaces that the session's FLUSHALL leaves, as a bitmask: etcd-keyspace, if its user can
+ * reach the store on neither port. */
+uint64_t permit_flushall_spares(const struct session *s);
 /* Logs a denial whose reason is not in the user's rules. */
 void permit_note_refused(struct session *s, const struct command *cmd, const struct slice *argv,
                          int argc);

@@ -26,7 +26,7 @@ static bool only_one(int *at, unsigned partition)
 uint64_t multi_dbs(const struct session *s, const struct machine_spaces *spaces)
 {
     const struct multi *m = s->multi;
-    struct spaces at = {.db = s->db, .shard = s->shard};
+    struct spaces at = {.db = s->db, .session = s};
     uint64_t dbs = 0;
     list_foreach (node, &s->versions)
         dbs |= UINT64_C(1) << list_entry(node, struct watch_version, link)->db;
@@ -69,7 +69,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
     if (m->spoiled)
         return MULTI_HOME;
     unsigned partitions = c->node->partitions;
-    struct spaces selected = {.db = s->db, .shard = s->shard};
+    struct spaces selected = {.db = s->db, .session = s};
     list_foreach (node, &s->versions) { /* the home may have changed since WATCH */
         const struct watch_version *v = list_entry(node, struct watch_version, link);
         one &= only_one(&at, machine_key_make(c->node, spaces, v->db, v->key).partition);
@@ -137,7 +137,7 @@ void multi_write(const struct session *s, const struct machine_head *head, struc
             out, &(struct machine_condition){
                      .db = v->db, .key = v->key, .counter = v->counter, .stamp = v->stamp});
     }
-    struct spaces at = {.db = s->db, .shard = s->shard};
+    struct spaces at = {.db = s->db, .session = s};
     for (int i = 0; i < m->count; i++) {
         const struct queued *q = &m->queue[i];
         if (multi_is_keyed(q))

@@ -21,6 +21,7 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "call/weight.h"
+#include "command/access/permit.h"
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/multi.h"
@@ -61,16 +62,18 @@ static void spaces_begin(struct spaces *at, const struct node *node)
 void multi_spaces_follow(struct spaces *at, const struct queued *q)
 {
     if (q->command->does == DO_select) {
-        int db = db_by_argument(at->shard, q->argv[1]);
+        int db = db_by_argument(at->session->shard, q->argv[1]);
         at->db = db >= 0 ? (unsigned)db : at->db;
     } else if (q->command->does == DO_flushdb) {
         at->fresh[at->db] = true;
     } else if (q->command->does == DO_flushall) {
+        uint64_t spared = permit_flushall_spares(at->session);
         for (unsigned i = 0; i < NODE_SPACES; i++)
-            at->fresh[i] = true;
+            at->fresh[i] |= !(spared >> i & 1);
     } else if (q->command->does == DO_swapdb) {
-        int a = db_by_argument(at->shard, q->argv[1]), b = db_by_argument(at->shard, q->argv[2]);
-        const uint32_t *history = at->shard->node->keyspaces.history;
+        int a = db_by_argument(at->session->shard, q->argv[1]),
+            b = db_by_argument(at->session->shard, q->argv[2]);
+        const uint32_t *history = at->session->shard->node->keyspaces.history;
         if (a < 0 || b < 0 || (history[a] | history[b]) != 0) /* the SWAPDB will be refused */
             return;
         uint32_t id = at->id[a];
@@ -89,7 +92,7 @@ void multi_spaces_follow(struct spaces *at, const struct queued *q)
 static void other_db_key(struct multi *m, const struct call *c, const struct spaces *at,
                          const struct queued *q)
 {
-    for (uint64_t dbs = db_targets(at->shard, q->command, q->argv, q->argc); dbs != 0;
+    for (uint64_t dbs = db_targets(at->session->shard, q->command, q->argv, q->argc); dbs != 0;
          dbs &= dbs - 1)
         multi_key_add(m, c, at, (unsigned)__builtin_ctzll(dbs), db_target_key(q->command, q->argv));
 }
@@ -119,7 +122,7 @@ static void watched_key_add(void *ctx, unsigned db, struct slice bytes)
 void multi_keys(struct session *s, struct call *c, bool *ret_all)
 {
     struct multi *m = s->multi;
-    struct spaces at = {.db = s->db, .shard = s->shard};
+    struct spaces at = {.db = s->db, .session = s};
     spaces_begin(&at, c->node);
     m->key_count = 0;
     m->counted_count = 0;
@@ -197,7 +200,7 @@ static bool is_light(struct call *c, struct multi *m)
 {
     BUFFER_AUTO struct buffer keys = {0};
     struct weight_alone a = weight_alone_begin(c);
-    struct spaces at = {.db = c->session->db, .shard = c->shard};
+    struct spaces at = {.db = c->session->db, .session = c->session};
     int status = c->status;
     c->status = 0;
     spaces_begin(&at, c->node);
@@ -244,7 +247,7 @@ static void abort_refused(struct call *c, const struct refusal *refusal)
 static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes,
                      struct reserve_weight *ret_weight)
 {
-    struct spaces at = {.db = c->session->db, .shard = c->shard};
+    struct spaces at = {.db = c->session->db, .session = c->session};
     uint32_t next_id = c->node->keyspaces.next_id;
     spaces_begin(&at, c->node);
     struct call_counts counts = call_counts(c);

@@ -29,7 +29,7 @@ struct spaces { /* the keyspace map as the commands so far would leave it */
     uint16_t home[NODE_SPACES];
     bool fresh[NODE_SPACES]; /* emptied by the transaction */
     unsigned db;
-    const struct shard *shard; /* resolves numbers: db_number.h */
+    const struct session *session;
 };
 
 /* Malformed arguments may name no key. Then the handler only replies an error. */
