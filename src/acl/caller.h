@@ -13,7 +13,7 @@ struct caller {
     const char *peer; /* the client's address */
     /* For CLIENT TRACKING; otherwise 0. */
     uint64_t reader; /* the client that tracks the script's reads. The script runs at its shard */
-    uint64_t writer; /* with NOLOOP: names the client in the changes that it makes */
+    uint64_t writer; /* names the client in the changes that it makes */
 };
 
 /* The copy holds a reference to the user, and owns its address. Both functions accept NULL. */

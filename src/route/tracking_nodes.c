@@ -105,10 +105,11 @@ static void on_changed(struct front *f, const struct key *key)
     for (size_t at = 0; map64_next(r->tracking_streams, &at, &node, &value);) {
         struct stream_out *s = value;
         if (node == r->self) {
-            tracking_announce(f, key->bytes, writer);
+            tracking_announce(f, key->keyspace, key->bytes, writer);
             continue;
         }
         const struct raft_message m = {.code = MESSAGE_TRACK_CHANGE,
+                                       .term = (uint64_t)key->keyspace + 1,
                                        .track_change = {.shard = (uint16_t)f->shard->id,
                                                         .stream = s->id,
                                                         .sequence = ++s->sequence,
@@ -305,7 +306,8 @@ void tracking_nodes_message(struct front *f, uint64_t from, const struct raft_me
     } else if (m->code == MESSAGE_TRACK_REPORT) {
         take_report(r, from, &m->track_report);
     } else if (follow_stream(r, from, change->shard, change->stream, change->sequence)) {
-        tracking_announce(f, change->key, change->writer);
+        uint32_t keyspace = m->term != 0 ? (uint32_t)(m->term - 1) : NODE_SPACE_NONE;
+        tracking_announce(f, keyspace, change->key, change->writer);
     }
 }
 

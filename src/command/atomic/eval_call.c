@@ -294,13 +294,28 @@ static int call_refused(struct eval_run *run, struct slice *ret_reply)
     return 0;
 }
 
+/* Whether the command has seen only what the script wrote. */
+static bool reads_own_rows(const struct eval_run *run, const struct call *sub)
+{
+    struct record record;
+    for (int i = 0; i < sub->key_count; i++)
+        if (!overlay_get(run->rows->overlay, &sub->keys[i].key, &record))
+            return false;
+    return true;
+}
+
 /* In Redis 7.0, the first read also tracks all keys that the script has declared. */
-static void track_read(struct eval_run *run, const struct call *sub)
+static void track_call(struct eval_run *run, const struct call *sub)
 {
     uint64_t reader = run->rows->outer->caller->reader;
+    if (!run->tracked)
+        tracker_script_begin(reader, sub->front);
+    run->tracked = true;
+    if (sub->command->flags & CMD_WRITE)
+        tracker_script_write(reader, sub);
     if (!(sub->command->flags & CMD_READONLY))
         return;
-    tracker_script_read(reader, sub, run->rows->missed);
+    tracker_script_read(reader, sub, run->rows->missed || reads_own_rows(run, sub));
     if (run->untracked != NULL && !call_redis_74(sub))
         tracker_script_read(reader, run->untracked, run->rows->missed);
     run->untracked = NULL;
@@ -349,7 +364,7 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     if (overlay_rows_refused(run->rows))
         return call_refused(run, ret_reply);
     if (unlikely(outer->caller != NULL) && outer->caller->reader != 0 && why == NULL)
-        track_read(run, &sub);
+        track_call(run, &sub);
     if (run->guesses > 0 && run->rows->missed && is_null(*ret_reply)) {
         run->guesses--;
         *ret_reply = slice_str("$1\r\n0\r\n");

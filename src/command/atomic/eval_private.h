@@ -46,7 +46,7 @@ struct eval_run { /* the context of the interpreter's callbacks */
     uint64_t begin_ns;     /* start time, moved back by the duration of earlier runs */
     uint64_t run_begin_ns; /* start time of this run */
     unsigned db;
-    bool read_only, allows_oom, admitted, hurried;
+    bool read_only, allows_oom, admitted, hurried, tracked;
     const struct call *untracked; /* the script's own call, until CLIENT TRACKING sees a read */
     unsigned guesses;             /* how many more missed rows read as 0 instead of absent */
 };

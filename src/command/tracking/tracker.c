@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "call/db_number.h"
 #include "cluster/cluster_view.h"
 #include "command/access/permit.h"
 #include "command/atomic/multi.h"
@@ -29,6 +30,11 @@ static struct tracker *tracker_of(struct session *s)
     return s->tracker;
 }
 
+static bool names_writes(struct tracker_options o)
+{
+    return o.on && (o.noloop || !o.bcast);
+}
+
 static void set_options(struct tracker *t, struct tracker_options options, struct prefixes prefixes)
 {
     struct session *s = t->session;
@@ -38,7 +44,8 @@ static void set_options(struct tracker *t, struct tracker_options options, struc
     g->clients += options.on - t->options.on;
     __atomic_add_fetch(&group->tracking.clients, options.on - t->options.on, __ATOMIC_RELAXED);
     /* Writes name their client only while there is a watch (call/host.h). */
-    __atomic_add_fetch(&group->watches, options.noloop - t->options.noloop, __ATOMIC_RELAXED);
+    __atomic_add_fetch(&group->watches, names_writes(options) - names_writes(t->options),
+                       __ATOMIC_RELAXED);
     list_remove(&t->bcast_link);
     if (options.bcast)
         list_push_back(&g->bcast, &t->bcast_link);
@@ -47,6 +54,7 @@ static void set_options(struct tracker *t, struct tracker_options options, struc
     free(t->prefixes.sorted);
     t->prefixes = prefixes;
     t->options = options;
+    t->own.count = 0;
     t->redirect_broken = t->queued_broken = false;
     s->caller.reader = s->caller.writer = 0;
     permit_choose_path(s);
@@ -133,19 +141,28 @@ static bool track(struct tracker *t, struct slice key)
     return added;
 }
 
-/* In a cluster a change may arrive after the write's reply. The writer must not read its old value
- * from its cache meanwhile. */
-static void invalidate_own(struct tracker *t, struct slice key)
+static void note_read(struct tracker *t, struct slice key)
+{
+    if (t->own.count > 0)
+        own_writes_note_read(&t->own, tracking_hash(t->session->front, key));
+}
+
+/* `invalidates`: in a cluster a change may arrive after the write's reply. The writer must not read
+ * its old value from its cache meanwhile. */
+static void note_write(struct tracker *t, struct slice key, bool invalidates)
 {
     struct tracking *g = t->session->front->tracking;
-    struct tracked_key *k = tracked_keys_find(&g->keys, tracking_hash(g->front, key), key);
-    for (uint32_t i = 0; k != NULL && i < k->count; i++) {
-        if (k->readers[i] == t->session->id) {
-            tracked_keys_remove(&g->keys, k, i);
-            tracker_invalidate(t, key);
-            return;
-        }
+    uint64_t hash = tracking_hash(g->front, key);
+    struct tracked_key *k = tracked_keys_find(&g->keys, hash, key);
+    uint32_t at = 0;
+    while (k != NULL && at < k->count && k->readers[at] != t->session->id)
+        at++;
+    bool tracked = k != NULL && at < k->count;
+    if (tracked && invalidates) {
+        tracked_keys_remove(&g->keys, k, at);
+        tracker_invalidate(t, key);
     }
+    own_writes_note_write(&t->own, hash, tracked && !invalidates);
 }
 
 static bool caches_reply(const struct tracker *t)
@@ -161,21 +178,28 @@ static void note_command(struct tracker *t, const struct command *cmd, const str
     if (cmd->flags & CMD_SCRIPT) {
         if (caches_reply(t) && !t->options.bcast && !PLANTED(tracking_ignores_scripts))
             s->caller.reader = s->id;
+        else
+            t->own.count = 0; /* its writes are not noted */
     } else if ((cmd->flags & CMD_READONLY) && caches_reply(t)) {
         lags &= !PLANTED(tracking_caches_local_reads);
         bool untrackable = lags || command_asks_for_keys(cmd, argv, argc);
         command_foreach_key (k, cmd, argv, argc) {
-            if (untrackable)
+            note_read(t, argv[k.at]);
+            if (untrackable && (!t->options.bcast || tracker_matches(t, argv[k.at])))
                 tracker_invalidate(t, argv[k.at]);
             else if (!t->options.bcast && argv[k.at].len <= KEY_BYTES_MAX)
                 track(t, argv[k.at]);
         }
-    } else if ((cmd->flags & (CMD_WRITE | CMD_BLOCKING)) == CMD_WRITE && s->front->clustered &&
-               !t->options.noloop && !t->options.bcast) {
+    } else if ((cmd->flags & CMD_WRITE) && !t->options.noloop && !t->options.bcast) {
+        bool early = s->front->clustered && !(cmd->flags & CMD_BLOCKING);
         unsigned seen = 0;
         command_foreach_key (k, cmd, argv, argc)
-            if (cmd->key_access[seen++ > 0] & COMMAND_WRITES)
-                invalidate_own(t, argv[k.at]);
+            note_write(t, argv[k.at], early && (cmd->key_access[seen++ > 0] & COMMAND_WRITES));
+    } else if (cmd->does == DO_select) { /* for the rest of a transaction */
+        int db = db_by_argument(s->shard, argv[1]);
+        t->dbs |= db >= 0 ? UINT64_C(1) << db : 0;
+    } else if (cmd->first > 0) {
+        t->own.count = 0; /* it may remove an expired key */
     }
 }
 
@@ -204,6 +228,8 @@ void tracker_begin(struct session *s, struct request *q)
     if (q->begun)
         return;
     q->begun = true;
+    t->own.first_run = t->own.run + 1;
+    t->kept_own &= s->gather != NULL;
     t->caching_now = t->caching;
     t->caching = t->caching && keeps_caching(s, q->command);
 }
@@ -240,7 +266,10 @@ bool tracker_admit(struct session *s, const struct call *c)
     if (((reads && caches_reply(t)) || cmd->does == DO_client_caching) && tracker_waits(s))
         return false;
     s->caller.reader = 0;
-    s->caller.writer = t->options.noloop ? tracker_writer(t) : 0;
+    s->caller.writer = names_writes(t->options) ? tracker_writer(t) : 0;
+    t->dbs |= UINT64_C(1) << s->db;
+    t->own.run++;
+    t->own.unordered = runs_queue(s, cmd) && s->multi->scripts;
     bool at_exec = !PLANTED(tracking_when_queued);
     if (runs_queue(s, cmd) && at_exec)
         note_queue(t, s->multi);
@@ -258,19 +287,39 @@ void tracker_admit_inner(struct session *s, const struct call *inner, bool local
 
 void tracker_write_uncertain(struct session *s)
 {
-    s->tracker->uncertain_writes++;
-    tracker_invalidate_all(s->tracker);
+    struct tracker *t = s->tracker;
+    t->uncertain_writes++;
+    if (t->options.noloop || t->kept_own)
+        tracker_invalidate_all(t);
+}
+
+void tracker_script_begin(uint64_t reader, struct front *f)
+{
+    struct tracker *t = map64_get(f->tracking->trackers, reader);
+    if (t != NULL)
+        t->own.run++;
+}
+
+void tracker_script_write(uint64_t reader, const struct call *c)
+{
+    struct tracker *t = map64_get(c->front->tracking->trackers, reader);
+    if (t != NULL)
+        command_foreach_key (k, c->command, c->argv, c->argc)
+            note_write(t, c->argv[k.at], false);
 }
 
 /* In a cluster the script runs on rows that were fetched under locks. Usually an earlier run has
  * missed the key, and so tracked it in time. If not, the row may have expired since the fetch. */
-void tracker_script_read(uint64_t reader, const struct call *c, bool missed)
+void tracker_script_read(uint64_t reader, const struct call *c, bool in_time)
 {
     struct tracker *t = map64_get(c->front->tracking->trackers, reader);
     if (t == NULL || !t->options.on)
         return;
     bool untrackable = command_asks_for_keys(c->command, c->argv, c->argc);
-    command_foreach_key (k, c->command, c->argv, c->argc)
-        if (untrackable || (track(t, c->argv[k.at]) && c->front->clustered && !missed))
+    command_foreach_key (k, c->command, c->argv, c->argc) {
+        note_read(t, c->argv[k.at]);
+        if (untrackable || (track(t, c->argv[k.at]) && c->front->clustered && !in_time))
             tracker_invalidate(t, c->argv[k.at]);
+    }
+    t->dbs |= UINT64_C(1) << c->db;
 }

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "command/session_state.h"
+#include "command/tracking/own_writes.h"
 #include "command/tracking/prefixes.h"
 
 struct tracker_options {
@@ -26,6 +27,10 @@ struct tracker {
     bool caching;     /* CLIENT CACHING was sent for the next command or transaction */
     bool caching_now; /* and for the current one */
     bool has_keys;    /* the shard's table may name this client */
+    /* Bitmask of the keyspaces that it has used. With BCAST: those of the held keys. */
+    uint64_t dbs;
+    struct own_writes own;
+    bool kept_own; /* since its last reply, a change of its own has left a key tracked */
     uint64_t uncertain_writes;
     uint64_t wait_until_us; /* of tracker_waits(); 0: it has needed no changes yet */
 
@@ -67,9 +72,12 @@ void tracker_begin(struct session *s, struct request *q);
 bool tracker_admit(struct session *s, const struct call *c);
 /* The same for the command inside AT, RECEIPT or REQ. `local`: it is AT LOCAL. */
 void tracker_admit_inner(struct session *s, const struct call *inner, bool local);
-/* With NOLOOP: a write may or may not apply, now or later. So the client must hear of it. */
+/* A write may or may not apply, now or later. So the client must hear of it. */
 void tracker_write_uncertain(struct session *s);
-/* A script of the client `reader` has read the keys of `c`. `missed`: it will run again. */
-void tracker_script_read(uint64_t reader, const struct call *c, bool missed);
+/* A run of a script of the client `reader` makes its first call. */
+void tracker_script_begin(uint64_t reader, struct front *f);
+void tracker_script_write(uint64_t reader, const struct call *c);
+/* It has read the keys of `c`. `in_time`: it will run again, or has written them itself. */
+void tracker_script_read(uint64_t reader, const struct call *c, bool in_time);
 /* Invalidates all keys, after the replies to the client's commands that are under way. */
 void tracker_invalidate_all(struct tracker *t);

@@ -9,6 +9,7 @@
 #include "acl/rights.h"
 #include "base/codec.h"
 #include "base/planted.h"
+#include "command/access/permit.h"
 #include "command/pending.h"
 #include "command/pubsub/pubsub.h"
 #include "command/tracking/tracking_private.h"
@@ -50,6 +51,24 @@ static bool may_read(const struct session *s, struct slice key)
     return !session_needs_auth(s) && (s->user->unrestricted || rights_reads_key(s->user, key));
 }
 
+bool tracker_matches(const struct tracker *t, struct slice key)
+{
+    return prefixes_match(&t->prefixes, key) != NULL && may_read(t->session, key);
+}
+
+bool tracker_hears(const struct tracker *t, int db)
+{
+    const struct session *s = t->session;
+    return db == (int)s->db || permit_keyspace(s->front, s->user, db);
+}
+
+static bool hears_all(const struct tracker *t, uint64_t dbs)
+{
+    while (dbs != 0 && tracker_hears(t, __builtin_ctzll(dbs)))
+        dbs &= dbs - 1;
+    return dbs == 0;
+}
+
 static bool listens(const struct session *s)
 {
     if (s->closing || s->reply.version == 3)
@@ -86,7 +105,7 @@ void tracker_take_mail(struct tracking *g, const struct mail *mail)
             set_busy(t);
         }
     } else if (t != NULL && listens(t->session)) {
-        queue(t, mail->bytes);
+        queue(t, hears_all(t, mail->dbs) ? mail->bytes : ALL_KEYS);
     } else {
         tracking_mail(g->front, mail->from_shard,
                       (struct mail){.kind = MAIL_BROKEN, .from = mail->to, .to = mail->from});
@@ -162,9 +181,6 @@ void tracker_invalidate_all(struct tracker *t)
 
 void tracker_invalidate(struct tracker *t, struct slice key)
 {
-    if (t->options.bcast &&
-        (prefixes_match(&t->prefixes, key) == NULL || !may_read(t->session, key)))
-        return;
     if (t->held_all || t->held.len + key.len > stage_bytes_max(t)) {
         tracker_invalidate_all(t);
         return;
@@ -180,6 +196,7 @@ static void send_messages(struct tracker *t, struct slice messages)
                               .from_shard = s->shard->id,
                               .from = s->id,
                               .to = t->options.redirect,
+                              .dbs = t->dbs,
                               .bytes = messages};
     if (mail.to != 0)
         tracking_mail(s->front, t->redirect_shard, mail);
@@ -230,6 +247,8 @@ void tracker_release(struct tracker *t)
     send_messages(t, t->held_all ? ALL_KEYS : buffer_slice(&messages));
     buffer_free(&t->held);
     t->held_all = false;
+    if (t->options.bcast)
+        t->dbs = 0;
 }
 
 /* A session that waits for anything but a gather has no read under way: its command reads no keys,

@@ -23,29 +23,67 @@ static bool is_own_write(const struct tracker *t, uint64_t writer)
     return t->options.noloop && writer == tracker_writer(t);
 }
 
-/* A NOLOOP writer stays a reader of the key, since it may cache what it wrote. */
-static void invalidate_readers(struct tracking *g, struct tracked_key *k, uint64_t writer)
+/* The incarnation that this shard's commands read. */
+static uint32_t incarnation_of(const struct front *f, unsigned db)
+{
+    if (!cluster_view_clustered(f->shard->view))
+        return node_keyspace(f->node, db);
+    const struct cluster_keyspace *k = cluster_view_db(f->shard->view, db);
+    return k != NULL ? k->incarnation : NODE_SPACE_NONE;
+}
+
+static int db_of(const struct front *f, uint32_t keyspace)
+{
+    for (unsigned db = 0; keyspace != NODE_SPACE_NONE && db < NODE_SPACES; db++)
+        if (incarnation_of(f, db) == keyspace)
+            return (int)db;
+    return -1;
+}
+
+/* Returns whether the client stays a reader. A NOLOOP writer does, since it may cache what it
+ * wrote. */
+static bool tell_reader(struct tracker *t, const struct tracked_key *k, uint64_t writer, int db)
+{
+    if (is_own_write(t, writer) || (db >= 0 && !(t->dbs >> db & 1) && !tracker_hears(t, db)))
+        return true;
+    struct own_write *own = own_writes_find(&t->own, k->hash);
+    bool stays = own != NULL && own->read_after && writer == tracker_writer(t);
+    if (!stays || own->read_before)
+        tracker_invalidate(t, slice_make(k->name, k->len));
+    if (stays)
+        own->read_before = false;
+    t->kept_own |= stays;
+    return stays;
+}
+
+static void invalidate_readers(struct tracking *g, struct tracked_key *k, uint64_t writer, int db)
 {
     for (uint32_t i = k->count; i-- > 0;) {
         struct tracker *t = map64_get(g->trackers, k->readers[i]);
-        if (t != NULL && t->options.on && !t->options.bcast) {
-            if (is_own_write(t, writer))
-                continue;
-            tracker_invalidate(t, slice_make(k->name, k->len));
-        }
-        tracked_keys_remove(&g->keys, k, i);
+        if (t == NULL || !t->options.on || t->options.bcast || !tell_reader(t, k, writer, db))
+            tracked_keys_remove(&g->keys, k, i);
     }
 }
 
-static void invalidate(struct tracking *g, struct slice key, uint64_t writer)
+/* An incarnation that the shard does not know was flushed, or is about to replace one. Then
+ * follow_keyspaces() tells the clients that may not hear its keys. */
+static void invalidate(struct tracking *g, const struct mail *change)
 {
+    const struct slice key = change->bytes;
+    int db = db_of(g->front, change->keyspace);
     struct tracked_key *k = tracked_keys_find(&g->keys, tracking_hash(g->front, key), key);
     if (k != NULL)
-        invalidate_readers(g, k, writer);
+        invalidate_readers(g, k, change->from, db);
     list_foreach (node, &g->bcast) {
         struct tracker *t = list_entry(node, struct tracker, bcast_link);
-        if (!is_own_write(t, writer))
+        if (is_own_write(t, change->from) || !tracker_matches(t, key))
+            continue;
+        if (tracker_hears(t, db)) {
+            t->dbs |= db >= 0 ? UINT64_C(1) << db : UINT64_MAX;
             tracker_invalidate(t, key);
+        } else if (change->keyspace == NODE_SPACE_NONE) {
+            tracker_invalidate_all(t);
+        }
     }
 }
 
@@ -94,18 +132,9 @@ bool tracking_trim(struct tracking *g, unsigned most)
         if (PLANTED(tracking_trims_silently))
             tracked_keys_remove(&g->keys, tracked_keys_oldest(&g->keys), 0);
         else
-            invalidate_readers(g, tracked_keys_oldest(&g->keys), 0);
+            invalidate_readers(g, tracked_keys_oldest(&g->keys), 0, -1);
     }
     return most == 0;
-}
-
-/* The incarnation that this shard's commands read. */
-static uint32_t incarnation_of(const struct front *f, unsigned db)
-{
-    if (!cluster_view_clustered(f->shard->view))
-        return node_keyspace(f->node, db);
-    const struct cluster_keyspace *k = cluster_view_db(f->shard->view, db);
-    return k != NULL ? k->incarnation : NODE_SPACE_NONE;
 }
 
 static void follow_keyspaces(struct tracking *g)
@@ -204,7 +233,7 @@ static void read_inbox(struct tracking *g)
     for (struct mail *m = oldest; m != NULL; m = next) {
         next = m->next;
         if (m->kind == MAIL_CHANGE)
-            invalidate(g, m->bytes, m->from);
+            invalidate(g, m);
         else if (m->kind == MAIL_NODES)
             g->front->group->relay->tracking->mail(g->front, m->from, m->bytes);
         else

@@ -25,15 +25,16 @@ struct tracking_counts tracking_counts(struct front *f); /* of the node, with al
 
 /* --- changes, at an awake shard (tracking_source.c) --- */
 
-/* A command on a standalone node is about to put the key. Needed only for NOLOOP. */
+/* A command on a standalone node is about to put the key. Names its writer. */
 void tracking_key_written(struct call *c, const struct key *key);
 /* The key has expired, or will do so unnoticed. */
 void tracking_key_expired(struct front *f, const struct key *key);
 
 /* --- for route/tracking_nodes.h --- */
 
-/* Passes a change to this node's shards. `writer` is as in struct caller. */
-void tracking_announce(struct front *f, struct slice key, uint64_t writer);
+/* Passes a change to this node's shards. `writer` is as in struct caller. `keyspace` is an
+ * incarnation, or NODE_SPACE_NONE if an older leader has not sent it. */
+void tracking_announce(struct front *f, uint32_t keyspace, struct slice key, uint64_t writer);
 /* A change may have been lost: invalidates all that this node's clients have cached. */
 void tracking_doubt(struct front *f);
 /* Copies `bytes` to a shard's tracking_nodes_ops.mail(), unless its inbox is full. */

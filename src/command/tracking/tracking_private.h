@@ -17,6 +17,8 @@ struct mail {
     enum mail_kind kind;
     unsigned from_shard;
     uint64_t from, to;
+    uint32_t keyspace; /* of a change, as in tracking_announce() */
+    uint64_t dbs;      /* of redirected keys, as in struct tracker */
     struct slice bytes;
 };
 
@@ -66,7 +68,7 @@ bool tracking_trim(struct tracking *g, unsigned most);
 
 void tracking_source_watch(struct tracking *g, bool on);
 uint64_t tracking_writer(const struct front *f, uint64_t client);
-/* The writer whose changes NOLOOP hides from this client. */
+/* The writer that this client's own changes name. */
 static inline uint64_t tracker_writer(const struct tracker *t)
 {
     return tracking_writer(t->session->front, t->session->id) + t->uncertain_writes;
@@ -74,6 +76,10 @@ static inline uint64_t tracker_writer(const struct tracker *t)
 
 /* --- tracker_output.c --- */
 
+/* Whether the client may learn of changes in a keyspace. -1: one that this shard does not know. */
+bool tracker_hears(const struct tracker *t, int db);
+/* With BCAST: whether the key has one of its prefixes, and its user may read the key. */
+bool tracker_matches(const struct tracker *t, struct slice key);
 void tracker_invalidate(struct tracker *t, struct slice key);
 void tracker_queue_all(struct tracker *t); /* tells a receiver to drop all keys, at once */
 void tracker_take_mail(struct tracking *g, const struct mail *mail);

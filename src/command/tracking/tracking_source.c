@@ -12,14 +12,17 @@ uint64_t tracking_writer(const struct front *f, uint64_t client)
     return hash_bytes(0, name, sizeof(name)) | 1;
 }
 
-void tracking_announce(struct front *f, struct slice key, uint64_t writer)
+void tracking_announce(struct front *f, uint32_t keyspace, struct slice key, uint64_t writer)
 {
     uint64_t hash = tracking_hash(f, key);
     for (unsigned i = 0; i < f->node->shards; i++) {
         const struct tracking *to = f->group->fronts[i]->tracking;
         if (__atomic_load_n(&to->has_bcast, __ATOMIC_RELAXED) ||
             tracked_keys_may_have(&to->keys, hash))
-            tracking_mail(f, i, (struct mail){.kind = MAIL_CHANGE, .from = writer, .bytes = key});
+            tracking_mail(
+                f, i,
+                (struct mail){
+                    .kind = MAIL_CHANGE, .from = writer, .keyspace = keyspace, .bytes = key});
     }
 }
 
@@ -35,7 +38,7 @@ static void changed(struct front *f, const struct key *key)
     if (cluster_view_clustered(f->shard->view))
         f->group->relay->tracking->changed(f, key);
     else
-        tracking_announce(f, key->bytes, 0);
+        tracking_announce(f, key->keyspace, key->bytes, 0);
 }
 
 void tracking_key_written(struct call *c, const struct key *key)
@@ -44,7 +47,7 @@ void tracking_key_written(struct call *c, const struct key *key)
     if (!owner->tracks || !is_client_key(owner, key))
         return;
     owner->tracking->announced_hash = key->hash;
-    tracking_announce(c->front, key->bytes, tracking_writer(c->front, c->client_id));
+    tracking_announce(c->front, key->keyspace, key->bytes, tracking_writer(c->front, c->client_id));
 }
 
 void tracking_key_expired(struct front *f, const struct key *key)
