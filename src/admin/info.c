@@ -20,8 +20,6 @@
 #include "route/reach.h"
 #include "route/recent.h"
 
-#define RATE_WINDOW_US 200000 /* rates are not measured over less */
-
 /* X(name, in the default set, in "all"); "everything" has them all. */
 #define SECTIONS(X)              \
     X(server, true, true)        \
@@ -218,40 +216,19 @@ static void info_persistence(struct call *c, struct buffer *out, const struct fi
     lines_zero(out, "aof_delayed_fsync");
 }
 
-/* Events a second since the window's begin, which moves when it is long enough. */
-static void rates_update(struct call *c, const struct figures *f, struct front_rates *r)
-{
-    uint64_t now_us = front_now_us(c->front);
-    uint64_t us = now_us - r->at_us;
-    if (us < RATE_WINDOW_US)
-        return;
-    if (r->at_us == 0 || f->metrics.commands_processed < r->commands) {
-        us = 1000000 * (f->uptime_s + 1); /* the first time, or after RESETSTAT: since the start */
-        r->commands = r->input_bytes = r->output_bytes = 0;
-    }
-    double per_us = 1e6 / (double)us;
-    r->commands_per_s = (uint64_t)((double)(f->metrics.commands_processed - r->commands) * per_us);
-    r->input_per_s = (uint64_t)((double)(f->metrics.net_input_bytes - r->input_bytes) * per_us);
-    r->output_per_s = (uint64_t)((double)(f->metrics.net_output_bytes - r->output_bytes) * per_us);
-    r->commands = f->metrics.commands_processed;
-    r->input_bytes = f->metrics.net_input_bytes;
-    r->output_bytes = f->metrics.net_output_bytes;
-    r->at_us = now_us;
-}
-
 static void info_stats(struct call *c, struct buffer *out, const struct figures *f)
 {
-    struct front_rates *rates = &c->front->group->rates;
+    struct rates_counts per_s = {0};
     if (!node_loading(c->node))
-        rates_update(c, f, rates);
+        per_s = rates_per_s(&c->front->group->rates, c->node, front_now_us(c->front));
     line(out, "total_connections_received", f->metrics.connections_received);
     line(out, "total_commands_processed", f->metrics.commands_processed);
-    line(out, "instantaneous_ops_per_sec", rates->commands_per_s);
+    line(out, "instantaneous_ops_per_sec", per_s.commands);
     line(out, "total_net_input_bytes", f->metrics.net_input_bytes);
     line(out, "total_net_output_bytes", f->metrics.net_output_bytes);
     lines_zero(out, "total_net_repl_input_bytes total_net_repl_output_bytes");
-    buffer_printf(out, "instantaneous_input_kbps:%.2f\r\n", (double)rates->input_per_s / 1024);
-    buffer_printf(out, "instantaneous_output_kbps:%.2f\r\n", (double)rates->output_per_s / 1024);
+    buffer_printf(out, "instantaneous_input_kbps:%.2f\r\n", (double)per_s.input_bytes / 1024);
+    buffer_printf(out, "instantaneous_output_kbps:%.2f\r\n", (double)per_s.output_bytes / 1024);
     line(out, "rejected_connections", f->metrics.connections_rejected);
     lines_zero(out, "sync_full sync_partial_ok sync_partial_err");
     line(out, "expired_keys", f->engine.expired);

@@ -405,16 +405,6 @@ void reply_wrong_type(struct call *c)
     reply_error(c, "WRONGTYPE Operation against a key holding the wrong kind of value");
 }
 
-const char *call_frequency_error(const struct call *c)
-{
-    int policy = call_settings(c)->maxmemory_policy;
-    if (policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU)
-        return "ERR Torc's LFU policies keep no access frequency that could be shown";
-    return "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
-           "that when switching between policies at runtime LRU and LFU data will take some time "
-           "to adjust.";
-}
-
 void reply_syntax_error(struct call *c)
 {
     reply_error(c, "ERR syntax error");

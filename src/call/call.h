@@ -272,6 +272,5 @@ void reply_wrong_type(struct call *c);
 void reply_syntax_error(struct call *c);
 void reply_not_integer(struct call *c);
 void reply_arity_error(struct call *c);
-const char *call_frequency_error(const struct call *c); /* the text for OBJECT FREQ */
 /* HELP of a container: lines from the table. */
 void reply_help(struct call *c);

@@ -11,7 +11,7 @@ static const struct command rows[] = {
             row_group, row_since, row_complexity, row_summary, row_syntax)                       \
     {.name = (row_name),                                                                         \
      .does = DO_##row_does,                                                                      \
-     .screened = DO_##row_does == DO_none || DO_##row_does == DO_object_freq,                    \
+     .screened = DO_##row_does == DO_none,                                                       \
      .arity = (row_arity),                                                                       \
      .flags = (row_flags),                                                                       \
      .first = (row_first),                                                                       \

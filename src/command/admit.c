@@ -15,6 +15,7 @@
 #include "command/atomic/multi.h"
 #include "command/dispatch.h"
 #include "command/gather.h"
+#include "command/pause.h"
 #include "command/sentinel.h"
 #include "command/stats/monitor.h"
 #include "command/stats/top_sampler.h"
@@ -88,20 +89,6 @@ static bool is_http(const struct slice *argv)
            (argv[0].len == 5 && strncasecmp((const char *)argv[0].data, "host:", 5) == 0);
 }
 
-static bool is_paused(const struct session *s, const struct command *cmd)
-{
-    const struct front *f = s->front;
-    if (f->pause_until_us == 0 || (cmd->flags & CMD_ANY_PAUSE) != 0)
-        return false;
-    if (f->pause_all)
-        return true;
-    if (cmd->does == DO_exec || (cmd->does == DO_req && s->multi != NULL))
-        return multi_writes(s);
-    bool script = (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
-    return ((cmd->flags & (CMD_WRITE | CMD_MAY_REPLICATE | CMD_KEYSPACES)) != 0 || script) &&
-           s->multi == NULL;
-}
-
 /* With RESP2 messages look like replies: so whoever is subscribed says nothing else. */
 static bool is_for_subscribers(const struct command *cmd)
 {
@@ -149,14 +136,6 @@ static bool selects_by_name(const struct session *s, const struct call *c)
 {
     return db_selects_named(c) && !node_loading(s->front->node) &&
            db_by_argument(s->shard, c->argv[1]) < 0 && db_by_name(s->shard, c->argv[1]) >= 0;
-}
-
-/* `redis-cli --hotkeys` sends OBJECT FREQ right after SCAN, and prints the error. Only that one
- * gets a hint, since programs may compare the text with that of Redis. */
-static bool seeks_hot_keys(const struct session *s, const struct command *cmd)
-{
-    return cmd->does == DO_object_freq && s->gather == NULL && s->multi == NULL &&
-           s->last_command != NULL && s->last_command->does == DO_scan;
 }
 
 enum verdict admit_command(struct session *s, struct request *q, struct call *c)
@@ -224,24 +203,14 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
         reject(s, c, LOADING_TEXT);
         return VERDICT_DONE;
     }
-    if (is_paused(s, cmd)) {
-        if (gather_first(s))
-            return VERDICT_PARKED;
-        abandoned_suspect(s);
-        session_park(s, WAIT_PAUSE);
-        list_push_back(&s->front->paused, &s->wait_link);
+    if (s->front->pause_until_us != 0 && pause_parks(s, c))
         return VERDICT_PARKED;
-    }
     if (unlikely(s->tracker != NULL) && !tracker_admit(s, c))
         return VERDICT_PARKED;
     if (monitor_is_on(s->front))
         monitor_request(s, q, c);
     if (unlikely(q->weight != 0))
         top_count(s, q, c);
-    if (unlikely(seeks_hot_keys(s, cmd))) {
-        reply_error(c, "%s (`torc top` shows the hottest keys)", call_frequency_error(c));
-        return VERDICT_DONE;
-    }
     return VERDICT_RUN;
 }
 

@@ -427,8 +427,10 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
             dispatch_before(s, c, count_keys);
         return false;
     }
-    if (unlikely(c->reply->written - mark.written > budget->small_bytes))
+    if (unlikely(c->reply->written - mark.written > budget->small_bytes)) {
         count_reply(s, c, c->reply->written - mark.written);
+        timing_end(s->front); /* it may have taken long */
+    }
     call_finish(s, c, output_start);
     return true;
 }

@@ -252,6 +252,8 @@ void front_turn_end(struct front *f, bool loading)
         s->ops->close(s->host);
     }
     if (!loading) {
+        if (f->shard->id == 0 && f->shard->now_us >= f->group->rates.newer_us + RATES_SAMPLE_US)
+            rates_sample(&f->group->rates, f->node, f->shard->now_us);
         watch_sweep(f);
         blocking_turn_end(f);
         waits_turn_end(f);

@@ -8,6 +8,7 @@
 #include "command/front.h"
 #include "command/pubsub/notices.h"
 #include "command/stats/errors.h"
+#include "command/stats/rates.h"
 #include "command/stats/timing.h"
 #include "node/config.h"
 #include "ring/slot.h"
@@ -19,12 +20,6 @@
 struct front_saves {
     uint64_t started_ms; /* 0: none is under way */
     uint64_t done, took_ms;
-};
-
-/* The sample from which INFO computes per-second rates. Access it only with the shards held. */
-struct front_rates {
-    uint64_t at_us, commands, input_bytes, output_bytes; /* the last sample */
-    uint64_t commands_per_s, input_per_s, output_per_s;  /* the rates at that sample */
 };
 
 struct front_blocking {         /* owned by blocking.c */
@@ -74,7 +69,7 @@ struct front_group {
     bool begins_clustered;     /* the node starts as a member, or to become one */
     struct front_saves saves;
     struct front_tracking tracking;
-    struct front_rates rates;
+    struct rates rates;
     /* A ring of the settings that CONFIG SET replaced. They are kept for a while, because threads
      * that are not held (the main thread's timer) may still read them. */
     struct settings *retired[SETTINGS_RETIRED];

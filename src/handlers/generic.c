@@ -446,9 +446,19 @@ void cmd_object_idletime(struct call *c)
         reply_int(c, 0); /* when a key was last read is not kept */
 }
 
+static const char *frequency_error(const struct call *c)
+{
+    int policy = call_settings(c)->maxmemory_policy;
+    if (policy == POLICY_ALLKEYS_LFU || policy == POLICY_VOLATILE_LFU)
+        return "ERR Torc's LFU policies keep no access frequency that could be shown";
+    return "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
+           "that when switching between policies at runtime LRU and LFU data will take some time "
+           "to adjust.";
+}
+
 void cmd_object_freq(struct call *c)
 {
     struct record r;
     if (object_read(c, &r))
-        reply_error(c, "%s", call_frequency_error(c));
+        reply_error(c, "%s", frequency_error(c));
 }

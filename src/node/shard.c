@@ -108,9 +108,8 @@ static void latency_end(struct shard *s, enum latency_event event, uint64_t begi
 /* now_ms follows the wall clock and never runs backwards. After the wall clock was set back it goes
  * on a little slower than real time until the two meet, so that times to live keep running
  * meanwhile. */
-static inline void clock_update(struct shard *s)
+static inline void clock_update(struct shard *s, uint64_t wall_ms)
 {
-    uint64_t wall_ms = s->env->ops->now_wall_ms(s->env);
     uint64_t mono_us = s->env->ops->now_mono_us(s->env);
     /* The time since the last turn counts also if the wall clock has caught up meanwhile. */
     if (wall_ms + CLOCK_BEHIND_MS < s->now_ms || s->wall_ms + CLOCK_BEHIND_MS < s->now_ms) {
@@ -136,8 +135,10 @@ static inline void clock_update(struct shard *s)
 void shard_turn_late(struct shard *s)
 {
     uint64_t begin_us = shard_turn_us(s);
+    const struct env_ops *ops = s->env->ops;
     shard_write_out(s);
-    clock_update(s);
+    clock_update(s, ops->now_wall_us != NULL ? ops->now_wall_us(s->env) / 1000
+                                             : ops->now_wall_ms(s->env));
     s->late_us = s->now_us - begin_us;
 }
 
@@ -145,7 +146,7 @@ void shard_turn_begin(struct shard *s)
 {
     s->turn++;
     s->late_us = 0;
-    clock_update(s);
+    clock_update(s, s->env->ops->now_wall_ms(s->env));
     if (unlikely(s->lsn == 0) && s->node->durable)
         s->lsn = s->env->ops->log_end_lsn(s->env); /* a replay told the engine as much */
 }

@@ -50,7 +50,8 @@ bool relay_text_sought(struct session *s, struct call *c)
 {
     bool again = s->script_sought || c->argv[1].len != EVAL_SHA1_BYTES;
     s->script_sought = eval_text(c).data == NULL && !again;
-    return !s->script_sought || !dispatch_before(s, c, seek);
+    /* During CLIENT PAUSE, the text decides whether the command is admitted. */
+    return !s->script_sought || (!dispatch_before(s, c, seek) && s->front->pause_until_us == 0);
 }
 
 /* --- where a script runs --- */

@@ -520,6 +520,7 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
     if (unlikely(reply_pending(&part->reply) > f->node->large.budget.small_bytes)) {
         command_stats_replied(stats, part->reply.written - mark.written);
         part_count(part, f);
+        timing_end(f); /* it may have taken long */
     }
     stats->calls++;
     stats->failed += c.errors > 0;

@@ -23,10 +23,23 @@ static int refuse_name(lua_State *L)
                       lua_tostring(L, 2));
 }
 
-static void make_strict(lua_State *L)
+/* `server` is Valkey's name for `redis`. It is not stored, so _G lists the same names as in Redis.
+ */
+static int missing_global(lua_State *L)
+{
+    lua_pushliteral(L, "server");
+    if (lua_gettop(L) == 3 && lua_rawequal(L, 2, 3)) {
+        lua_getfield(L, 1, "redis");
+        return 1;
+    }
+    lua_pop(L, 1);
+    return refuse_name(L);
+}
+
+static void make_strict(lua_State *L, lua_CFunction missing)
 {
     lua_createtable(L, 0, 1);
-    lua_pushcfunction(L, refuse_name);
+    lua_pushcfunction(L, missing);
     lua_setfield(L, -2, "__index");
     lua_setmetatable(L, -2);
 }
@@ -34,7 +47,7 @@ static void make_strict(lua_State *L)
 void sandbox_push_strict(lua_State *L)
 {
     lua_newtable(L);
-    make_strict(L);
+    make_strict(L, refuse_name);
 }
 
 void proxy_wrap(lua_State *L)
@@ -129,7 +142,7 @@ static void close_globals(lua_State *L)
     }
     close_strings(L);
     lua_pushvalue(L, LUA_GLOBALSINDEX);
-    make_strict(L);
+    make_strict(L, missing_global);
     lua_pushvalue(L, -1);
     lua_rawseti(L, LUA_REGISTRYINDEX, REGISTRY_GLOBALS);
     lua_pushvalue(L, -1);

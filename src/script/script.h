@@ -87,6 +87,7 @@ enum script_flag {
     SCRIPT_CROSS_SLOT = 32,
 };
 
+unsigned script_flags(struct slice text);    /* 0 if its first line is malformed */
 const char *script_flag_name(unsigned flag); /* as in `flags=`; NULL: there is no such flag */
 
 #define SCRIPT_REGISTER_ERROR "ERR Error registering functions: "

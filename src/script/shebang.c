@@ -78,6 +78,13 @@ int shebang_read(struct slice *text, unsigned *ret_flags, struct buffer *reply)
     return 0;
 }
 
+unsigned script_flags(struct slice text)
+{
+    BUFFER_AUTO struct buffer error = {0};
+    unsigned found = 0;
+    return shebang_read(&text, &found, &error) == 0 ? found : 0;
+}
+
 const char *script_flag_name(unsigned flag)
 {
     for (size_t i = 0; i < ARRAY_SIZE(flags); i++)

@@ -129,6 +129,13 @@ static bool find(struct eval *e, struct slice name, struct library *ret_library,
     return true;
 }
 
+unsigned functions_flags(struct front *f, struct slice name)
+{
+    struct library library;
+    struct library_function function;
+    return find(eval_of(f), name, &library, &function) ? function.flags : 0;
+}
+
 /* --- FCALL --- */
 
 static bool refuse(struct call *c, const char *text)

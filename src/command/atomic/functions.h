@@ -25,6 +25,8 @@ struct slice functions_libraries(const struct front *f);
 uint64_t functions_epoch(const struct front *f); /* of that set in the cluster log, or 0 */
 /* For how long this shard has had that epoch; UINT64_MAX for 0. */
 uint64_t functions_age_us(struct front *f);
+/* A function's flags (enum script_flag); 0 if there is no such function. */
+unsigned functions_flags(struct front *f, struct slice name);
 /* Appends the payload of FUNCTION DUMP. */
 void functions_dump(struct slice set, struct buffer *out);
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cluster/cluster_view.h"
 #include "command/admin.h"
 #include "command/session_state.h"
 #include "command/stats/slowlog.h"
@@ -10,6 +11,8 @@
 
 /* A slow log with a lower limit than this wants to know about each single command. */
 #define EACH_ALONE_BELOW_US 1000
+#define CLOCK_AGE_US_MAX    1000
+#define RUN_ARGUMENTS_MAX   1024 /* a fast command with more may take long, and so ends its run */
 
 static bool is_alone(const struct front *f, const struct command *cmd)
 {
@@ -103,11 +106,28 @@ static struct timing_item item_of(const struct call *c, uint64_t reply_start)
 
 /* --- one by one --- */
 
+/* The commands of an EXEC share one time. In a cluster, a partition's log has the time. */
+static __attribute__((noinline)) bool advance_clock(struct call *c)
+{
+    if (c->in_exec || c->place != NULL || cluster_view_clustered(c->shard->view))
+        return false;
+    shard_turn_late(c->shard);
+    c->now_ms = c->shard->now_ms;
+    return true;
+}
+
+static inline uint64_t begin(struct call *c)
+{
+    uint64_t now_us = front_now_us(c->front);
+    bool late = c->now_ms != 0 && now_us > c->shard->now_us + CLOCK_AGE_US_MAX; /* 0: loading */
+    return unlikely(late) && advance_clock(c) ? c->shard->now_us : now_us;
+}
+
 static void run_alone(struct call *c)
 {
     struct front *f = c->front;
     timing_end(f);
-    uint64_t reply_start = c->reply->written, start_us = front_now_us(f);
+    uint64_t reply_start = c->reply->written, start_us = begin(c);
     c->command->handler(c);
     if (c->status != 0) /* it runs again when its keys are here */
         return;
@@ -126,14 +146,14 @@ void timing_run(struct call *c)
         return;
     }
     if (t->count == 0)
-        t->start_us = front_now_us(f);
+        t->start_us = begin(c);
     uint64_t reply_start = c->reply->written;
     c->command->handler(c);
     if (unlikely(c->status != 0))
         return;
     t->session = c->session;
     t->items[t->count++] = item_of(c, reply_start);
-    if (t->count == TIMING_RUN_MAX)
+    if (t->count == TIMING_RUN_MAX || c->argc > RUN_ARGUMENTS_MAX)
         timing_end(f);
 }
 

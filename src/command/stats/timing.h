@@ -7,6 +7,9 @@
  * entered under the command that moved most bytes. Commands not marked fast, those that come alone,
  * and all when slowlog-log-slower-than is below a millisecond are timed one by one.
  *
+ * On a standalone node, the same readings advance the shard's clock during a long turn. So a TTL
+ * counts from its own command, whatever ran before it.
+ *
  * The time is that on the shard's thread: waiting for the disk or other shards is not in it. Of a
  * command that a cluster carries out it is the time until the reply was here. */
 #pragma once

@@ -345,6 +345,18 @@ static void test_client_pause(void **state)
 
 /* --- the server --- */
 
+static void test_rates_are_recent(void **state)
+{
+    const char *idle = "instantaneous_ops_per_sec:0\r\n";
+    ask(client, "INFO stats");
+    store_numbered(100);
+    assert_false(contains(ask(client, "INFO stats"), idle));
+    store_numbered(100);
+    for (int i = 0; i < 3; i++)
+        fake_sleep(client, RATES_SAMPLE_US);
+    assert_true(contains(ask(client, "INFO stats"), idle));
+}
+
 static struct node_snapshot *snapshot;
 static int snapshot_status;
 
@@ -539,6 +551,7 @@ int main(void)
         BOTH(test_client_kills_itself_after_the_reply),
         BOTH(test_client_reply),
         BOTH(test_client_pause),
+        BOTH(test_rates_are_recent),
         BOTH(test_save),
         BOTH(test_save_in_exec),
         BOTH(test_which_limit_a_value_meets),
