@@ -404,6 +404,9 @@ void grpc_call_sent(struct grpc_call *call, size_t bytes)
 
 static void release(struct grpc_call *call)
 {
+    struct env *env = call->port->front->shard->env;
+    if (call->deadline.armed)
+        env->ops->timer_cancel(env, &call->deadline);
     call->finished = true;
     list_remove(&call->deferred_link);
     pool_cancel(&call->asker);

@@ -4,7 +4,8 @@
 #include "grpc/json.h"
 #include "wire/http_request.h"
 
-#define VALUES_MAX 50000 /* in a body; jansson takes up to 300 bytes for each */
+#define VALUES_MAX     50000 /* in a body; jansson takes up to 300 bytes for each */
+#define TIMEOUT_US_MAX 1e15  /* a longer one never ends */
 
 struct gateway_route {
     const char *path, *method;
@@ -126,6 +127,33 @@ static bool is_foreign(const struct grpc_client *client, const struct grpc_heade
              slice_equal(origin, headers->host) && http_request_host_is_local(origin));
 }
 
+static void on_deadline(struct env_timer *timer)
+{
+    grpc_call_finish(container_of(timer, struct grpc_call, deadline), GRPC_DEADLINE_EXCEEDED,
+                     "context deadline exceeded");
+}
+
+/* Returns false if the value of Grpc-Timeout is malformed. 0 sets no deadline. */
+static bool set_deadline(struct grpc_call *call, struct slice timeout)
+{
+    static const char units[] = "HMSmun";
+    static const double unit_us[] = {3600e6, 60e6, 1e6, 1e3, 1, 1e-3};
+    const char *unit = memchr(units, timeout.data[timeout.len - 1], ARRAY_SIZE(unit_us));
+    double us = 0;
+    if (unit == NULL || timeout.len < 2)
+        return false;
+    for (size_t i = 0; i + 1 < timeout.len; i++) {
+        if (!isdigit(timeout.data[i]))
+            return false;
+        us = 10 * us + (timeout.data[i] - '0') * unit_us[unit - units];
+    }
+    struct front *f = call->port->front;
+    call->deadline.fire = on_deadline;
+    if (us > 0 && us < TIMEOUT_US_MAX)
+        f->shard->env->ops->timer(f->shard->env, &call->deadline, front_now_us(f) + (uint64_t)us);
+    return true;
+}
+
 void gateway_route(struct grpc_call *call, const struct grpc_headers *headers)
 {
     static const char local[] = "serializable=true";
@@ -165,6 +193,10 @@ void gateway_route(struct grpc_call *call, const struct grpc_headers *headers)
         grpc_call_finish(call, GRPC_PERMISSION_DENIED,
                          "torc: no password is set, so the host in the URL must be localhost or a "
                          "loopback address");
+    } else if (is_api && headers->timeout.len > 0 && !set_deadline(call, headers->timeout)) {
+        grpc_call_finish(call, GRPC_INVALID_ARGUMENT,
+                         "torc: Grpc-Timeout must be a whole number and one of the units H, M, S, "
+                         "m, u and n, such as 5S");
     }
 }
 

@@ -82,7 +82,7 @@ struct grpc_headers {
     bool gzip;                  /* messages that begin with 1 are compressed by gzip */
     struct slice authorization; /* another place for the token */
     /* For the gateway. `verb` is the HTTP method; empty: the call is gRPC. */
-    struct slice verb, host, origin;
+    struct slice verb, host, origin, timeout;
 };
 
 struct grpc_call *grpc_call_create(struct grpc_client *client, const struct grpc_headers *headers,

@@ -11,9 +11,10 @@
 #include "base/utf8.h"
 #include "etcd/commands.h"
 
-#define NAMES_MAX      13
-#define NAME_BYTES_MAX 32
-#define DEPTH_MAX      (2 * ETCD_TXN_DEPTH_MAX + 4) /* each level is a Txn and an Op */
+#define NAMES_MAX        13
+#define NAME_BYTES_MAX   32
+#define NUMBER_BYTES_MAX 64
+#define DEPTH_MAX        (2 * ETCD_TXN_DEPTH_MAX + 4) /* each level is a Txn and an Op */
 
 #define NAMES(type, ...)             \
     {                                \
@@ -117,33 +118,60 @@ static const json_t *member_of(const json_t *object, const char *name)
     return value != NULL ? value : json_object_get(object, camel);
 }
 
-/* Skips line breaks, which base64(1) writes. */
+/* Takes both alphabets, with or without padding. Skips line breaks, which base64(1) writes. */
 static bool pack_base64(struct buffer *out, struct slice text)
 {
     BUFFER_AUTO struct buffer joined = {0};
-    for (size_t i = 0; i < text.len; i++)
-        if (text.data[i] != '\n' && text.data[i] != '\r')
-            buffer_append_u8(&joined, text.data[i]);
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.data[i];
+        if (c != '\n' && c != '\r')
+            buffer_append_u8(&joined, c == '-' ? '+' : c == '_' ? '/' : c);
+    }
+    if (joined.len % 4 > 1 && joined.data[joined.len - 1] != '=')
+        buffer_append(&joined, "==", 4 - joined.len % 4);
     return base64_decode(buffer_slice(&joined), out) == 0;
+}
+
+/* Takes 60, 60.0 and 6e1. The last two forms are exact only below 2^53. */
+static bool whole_number(const json_t *value, int64_t *ret_number)
+{
+    double real = json_real_value(value);
+    if (json_is_integer(value))
+        *ret_number = json_integer_value(value);
+    else if (json_is_real(value) && real > -0x1p53 && real < 0x1p53 &&
+             real == (double)(int64_t)real)
+        *ret_number = (int64_t)real;
+    else
+        return false;
+    return true;
+}
+
+static bool quoted_number(struct slice text, int64_t *ret_number)
+{
+    if (text.len == 0 || text.len > NUMBER_BYTES_MAX || isspace(text.data[0]) ||
+        isspace(text.data[text.len - 1]))
+        return false;
+    json_auto_t *value = json_loadb((const char *)text.data, text.len, JSON_DECODE_ANY, NULL);
+    return whole_number(value, ret_number);
 }
 
 static bool pack_number(struct buffer *out, const ProtobufCFieldDescriptor *field,
                         const json_t *value, char *error)
 {
-    int64_t number = json_is_true(value) ? 1 : json_integer_value(value);
+    int64_t number = json_is_true(value);
     if (field->type == PROTOBUF_C_TYPE_BOOL) {
         if (!json_is_boolean(value))
             return expected(field, "true or false", error);
     } else if (field->type == PROTOBUF_C_TYPE_ENUM) {
         const ProtobufCEnumDescriptor *type = field->descriptor;
-        bool known = json_is_integer(value) && number == (int32_t)number;
+        bool known = whole_number(value, &number) && number == (int32_t)number;
         for (unsigned i = 0; !known && i < type->n_values; i++) {
             known = slice_equal(text_of(value), slice_str(name_of(type, i, type->values[i].name)));
             number = type->values[i].value;
         }
         if (!known)
             return expected(field, "the name or number of a value of its enum", error);
-    } else if (!json_is_integer(value) && number_parse_i64(text_of(value), &number) < 0) {
+    } else if (!whole_number(value, &number) && !quoted_number(text_of(value), &number)) {
         return expected(field, "a 64-bit integer", error);
     }
     buffer_append_varint(out, field->id << 3); /* also for 0, which counts in a list or a oneof */

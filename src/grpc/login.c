@@ -265,6 +265,8 @@ void grpc_login_call(struct grpc_call *call, struct slice token, struct slice au
             grpc_call_finish(call, GRPC_PERMISSION_DENIED, DENIED_TEXT);
     } else if (permit_is_open(f)) {
         u = f->users->preset;
+    } else if (call->method->admits_guests) {
+        return;
     } else {
         refuse(call, GRPC_INVALID_ARGUMENT, "etcdserver: user name is empty");
     }

@@ -209,9 +209,9 @@ static void take_members(struct grpc_call *call, struct slice message)
 #define PACKAGE  "/etcdserverpb."
 #define LOCK     "/v3lockpb.Lock/"
 #define ELECTION "/v3electionpb.Election/"
-#define STORE(path, take, bytes_max, name)                                    \
-    {                                                                         \
-        PACKAGE path, take, unary_done, bytes_max, 0, ETCD_CALL_##name, false \
+#define STORE(path, take, bytes_max, name)                                           \
+    {                                                                                \
+        PACKAGE path, take, unary_done, bytes_max, 0, ETCD_CALL_##name, false, false \
     }
 
 static const struct grpc_method methods[] = {
@@ -226,7 +226,7 @@ static const struct grpc_method methods[] = {
     STORE("Lease/LeaseLeases", take_request, SHORT_BYTES_MAX, LEASES),
     STORE("Maintenance/Status", take_maybe_local, SHORT_BYTES_MAX, STATUS),
     {PACKAGE "Lease/LeaseKeepAlive", take_request, renewal_done, SHORT_BYTES_MAX, RENEWALS_MAX,
-     ETCD_CALL_KEEPALIVE, false},
+     ETCD_CALL_KEEPALIVE, false, false},
     {PACKAGE "Watch/Watch", watch_take, watch_done, WATCH_BYTES_MAX, .streams = 1},
     {LOCK "Lock", lock_take_lock, .bytes_max = NAME_BYTES_MAX},
     {LOCK "Unlock", lock_take_unlock, lock_write_done, .bytes_max = NAME_BYTES_MAX},
@@ -236,7 +236,8 @@ static const struct grpc_method methods[] = {
     {ELECTION "Leader", lock_take_leader, lock_leader_done, .bytes_max = NAME_BYTES_MAX},
     {ELECTION "Observe", lock_take_leader, lock_observe_done, .bytes_max = NAME_BYTES_MAX},
     {PACKAGE "Auth/Authenticate", grpc_login_take, grpc_login_done, .bytes_max = LOGIN_BYTES_MAX},
-    {PACKAGE "Cluster/MemberList", take_members, .bytes_max = SHORT_BYTES_MAX},
+    {PACKAGE "Cluster/MemberList", take_members, .bytes_max = SHORT_BYTES_MAX,
+     .admits_guests = true},
     {PACKAGE "Maintenance/Alarm", take_alarm, .bytes_max = SHORT_BYTES_MAX},
     {PACKAGE "Maintenance/Defragment", take_nothing, .bytes_max = SHORT_BYTES_MAX},
     {"/grpc.health.v1.Health/Check", take_health, .bytes_max = SHORT_BYTES_MAX, .is_public = true},

@@ -91,7 +91,8 @@ struct grpc_method {
     uint32_t bytes_max; /* size limit for a request message */
     unsigned streams;   /* limit on a streaming call's commands in flight; 0: unary */
     enum etcd_call call;
-    bool is_public; /* needs no login, so call->user is NULL */
+    bool is_public;     /* needs no login, so call->user is NULL */
+    bool admits_guests; /* the same without a token, but protected mode applies */
 };
 
 struct grpc_call {
@@ -100,6 +101,7 @@ struct grpc_call {
     const struct grpc_method *method;  /* NULL: unknown, and the call is finished */
     const struct gateway_route *route; /* NULL: the call is gRPC */
     unsigned http_status;
+    struct env_timer deadline; /* the gateway's; a gRPC client cancels its call itself */
     void *stream;
     struct list_node link, large_link, deferred_link;
     struct user *user;

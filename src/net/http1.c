@@ -85,7 +85,8 @@ static int take_head(struct http1 *h, struct slice *rest)
         .needs_leader = slice_is_word(http_request_field(&r, "Grpc-Metadata-Hasleader"), "true"),
         .verb = r.method,
         .host = r.host,
-        .origin = http_request_field(&r, "Origin")};
+        .origin = http_request_field(&r, "Origin"),
+        .timeout = http_request_field(&r, "Grpc-Timeout")};
     h->old = r.old;
     h->last = r.old || slice_is_word(http_request_field(&r, "Connection"), "close");
     if (!r.old && slice_is_word(http_request_field(&r, "Expect"), "100-continue"))

@@ -22,9 +22,9 @@
 const char http2_tls_only[] = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n"
                               "Connection: close\r\n\r\nThis port takes TLS only.\n";
 
-enum { PATH, METHOD, AUTHORITY, TOKEN, AUTHORIZATION, ORIGIN, KEPT_COUNT };
-static const char *const kept_names[KEPT_COUNT] = {":path", ":method",       ":authority",
-                                                   "token", "authorization", "origin"};
+enum { PATH, METHOD, AUTHORITY, TOKEN, AUTHORIZATION, ORIGIN, TIMEOUT, KEPT_COUNT };
+static const char *const kept_names[KEPT_COUNT] = {
+    ":path", ":method", ":authority", "token", "authorization", "origin", "grpc-timeout"};
 
 struct stream {
     struct http2 *h;
@@ -220,6 +220,7 @@ static void stream_open(struct http2 *h, int32_t id)
                                          .verb = is_grpc ? slice_str("") : verb,
                                          .host = buffer_slice(&h->kept[AUTHORITY]),
                                          .origin = buffer_slice(&h->kept[ORIGIN]),
+                                         .timeout = buffer_slice(&h->kept[TIMEOUT]),
                                          .gzip = h->gzip,
                                          .needs_leader = h->needs_leader};
     /* Round-robin. By default, nghttp2 starves later streams while an earlier one has output. */

@@ -52,7 +52,7 @@ def code_of(answer):
 # Requests, with the HTTP status and the gRPC code that etcd answers them with. etcd_diff checks that it does.
 ODD_REQUESTS = [
     *(("kv/range", body, (400, 3)) for body in (
-        b"", b"{", b"[]", b"key=k", b'{"key":"aw==",}', b'{"key":"\xff"}', b'{"key":"aw"}', b'{"key":"!!!!"}', b'{"key":5}',
+        b"", b"{", b"[]", b"key=k", b'{"key":"aw==",}', b'{"key":"\xff"}', b'{"key":"a"}', b'{"key":"!!!!"}', b'{"key":5}',
         b'{"key":"aw==","limit":"x"}', b'{"key":"aw==","limit":1.5}', b'{"key":"aw==","limit":"9223372036854775808"}',
         b'{"key":"aw==","keys_only":1}', b'{"key":"aw==","sort_order":"UP"}', b'{"key":' + b"[" * 20000 + b"]" * 20000 + b"}")),
     *(("kv/range", body, (200, 0)) for body in (
