@@ -265,6 +265,9 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_FOLLOW:
         args->follow = true;
         return 0;
+    case OPTION_SOURCE_PASSWORD_FILE:
+        args->source_password_file = value;
+        return 0;
     case OPTION_VERIFY:
         args->verify = true;
         return 0;
@@ -391,6 +394,29 @@ static int check_given(const struct args *args, const char *verb, struct failure
     return 0;
 }
 
+static int take_source_password(struct args *args, struct failure *failure)
+{
+    MEM_AUTO char *filed = NULL;
+    const char *path = args->source_password_file;
+    struct address_url url = {0};
+    bool is_server = args->operand_count == 1 && strstr(args->operands[0], "://") != NULL;
+    int st = is_server && path != NULL ? address_parse_url(args->operands[0], failure, &url) : 0;
+    if (path != NULL && (!is_server || url.password[0] != '\0'))
+        return failure_set(
+            failure, ST_INVALID,
+            "--source-password-file needs redis://[user@]host:port, without a password.");
+    if (st == 0 && path != NULL)
+        st = read_password_file(path, failure, &filed);
+    const char *password = filed != NULL ? filed : getenv("TORC_SOURCE_PASSWORD");
+    if (st < 0 || !is_server || password == NULL)
+        return st;
+    if (strlen(password) > ADDRESS_PASSWORD_BYTES_MAX)
+        return failure_set(failure, ST_INVALID, "the source's password may have %d bytes at most.",
+                           ADDRESS_PASSWORD_BYTES_MAX);
+    snprintf(args->source_password, sizeof(args->source_password), "%s", password);
+    return 0;
+}
+
 /* The words and options of an action of the client's own, which begins at argv[at]. */
 static int parse_verb(struct args *args, int argc, char **argv, int at, struct failure *failure)
 {
@@ -406,7 +432,9 @@ static int parse_verb(struct args *args, int argc, char **argv, int at, struct f
         else
             args->operands[args->operand_count++] = argv[at++];
     }
-    return st < 0 ? st : check_given(args, verb, failure);
+    if (st == 0)
+        st = check_given(args, verb, failure);
+    return st == 0 && args->action == ARGS_IMPORT ? take_source_password(args, failure) : st;
 }
 
 int args_parse_line(const struct args *session, int argc, char **argv, struct failure *failure,
@@ -565,6 +593,7 @@ void args_free(struct args *args)
         explicit_bzero(args->password, strlen(args->password));
     free(args->password);
     args->password = NULL;
+    explicit_bzero(args->source_password, sizeof(args->source_password));
 }
 
 void args_print_help(FILE *to)

@@ -31,10 +31,12 @@ int address_parse_list(const char *text, struct failure *failure, struct address
 /* "host:port", with brackets where the host has colons. */
 void address_append(struct buffer *out, const struct address *address);
 
+#define ADDRESS_PASSWORD_BYTES_MAX 255
+
 /* redis://, or rediss:// for TLS: redis://[user[:password]@]host[:port][/keyspace] */
 struct address_url {
     struct address address;
-    char user[256], password[256]; /* decoded; "" when absent */
+    char user[256], password[ADDRESS_PASSWORD_BYTES_MAX + 1]; /* decoded; "" when absent */
     int keyspace;
     bool tls;
 };

@@ -81,7 +81,9 @@ struct args {
     bool no_header, resume, dry_run, utc, keys_as_written, no_quotes, guard_formulas;
     bool all; /* keyspaces */
     bool follow, verify, release_ttls;
-    const char *target; /* of an export as RDB; NULL: not said */
+    const char *source_password_file;
+    char source_password[ADDRESS_PASSWORD_BYTES_MAX + 1]; /* for an address without one */
+    const char *target;                                   /* of an export as RDB; NULL: not said */
     bool watch;
     bool initial;                   /* of the verb watch, as are: */
     const char *from, *cursor_file; /* NULL: not said */

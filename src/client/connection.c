@@ -414,12 +414,13 @@ int connection_receive(struct connection *c, struct failure *failure, struct res
     }
 }
 
-int connection_receive_bytes(struct connection *c, int wait_ms, struct buffer *out,
+int connection_receive_bytes(struct connection *c, int wait_ms, int wake_fd, struct buffer *out,
                              struct failure *failure)
 {
     bool moved;
     int st = push_out(c, failure, &moved);
-    if (st < 0 || poll(&(struct pollfd){.fd = c->fd, .events = POLLIN}, 1, wait_ms) <= 0)
+    struct pollfd fds[] = {{.fd = c->fd, .events = POLLIN}, {.fd = wake_fd, .events = POLLIN}};
+    if (st < 0 || poll(fds, 2, wait_ms) <= 0 || fds[0].revents == 0)
         return st;
     c->raw = out;
     st = pull_in(c, failure, &moved);

@@ -39,7 +39,7 @@ int connection_receive(struct connection *connection, struct failure *failure,
 /* Sends and receives what it can without waiting; ST_AGAIN when no reply is there. */
 int connection_try_receive(struct connection *connection, struct failure *failure,
                            struct resp_reply *ret_reply);
-/* In place of replies: sends what is queued, waits up to wait_ms, and appends the bytes that came
- * to *out. There may be none, and there may be some with a failure. */
-int connection_receive_bytes(struct connection *c, int wait_ms, struct buffer *out,
+/* In place of replies: sends what is queued, waits up to wait_ms or until wake_fd is readable, and
+ * appends the bytes that came to *out. There may be none, and there may be some with a failure. */
+int connection_receive_bytes(struct connection *c, int wait_ms, int wake_fd, struct buffer *out,
                              struct failure *failure);

@@ -11,6 +11,7 @@ static const char *const own_variables[] = {
     /* for the client, which shares PASSWORD with the server */
     "SERVER",
     "USER",
+    "SOURCE_PASSWORD",
     "CACERT",
     "CERT",
     "KEY",

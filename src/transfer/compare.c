@@ -18,11 +18,37 @@
 #define SHOWN_MAX        100
 #define FIELD_TTL_MS_MIN 5000 /* a field with less could expire between the two reads */
 
+/* The parts of a value that have a digest each. The first one that differs is named. */
+enum aspect {
+    STRING,
+    ELEMENTS,
+    SCORES,
+    FIELD_TTLS,
+    ENTRIES,
+    LAST_ID,
+    COUNTERS,
+    GROUPS,
+    PENDING,
+    ASPECTS
+};
+
+static const char *const differences[ASPECTS] = {
+    [STRING] = "has another value",
+    [ELEMENTS] = "has another value: its elements differ",
+    [SCORES] = "has another value: its scores differ",
+    [FIELD_TTLS] = "has another value: its field TTLs differ",
+    [ENTRIES] = "has another value: its entries differ",
+    [LAST_ID] = "has another value: its last-generated-id differs",
+    [COUNTERS] = "has another value: its entries-added or max-deleted-entry-id differs",
+    [GROUPS] = "has another value: its groups, or their last-delivered-id, differ",
+    [PENDING] = "has another value: its pending entries differ",
+};
+
 struct digest {
     bool exists, is_unreadable;
     uint64_t held_fields;
     enum head_type type;
-    uint64_t sum;
+    uint64_t sums[ASPECTS];
     int64_t expires_at_ms; /* 0: never */
 };
 
@@ -37,6 +63,7 @@ struct comparison {
     struct scan_from source, target;
     char key_title[CLIENT_KEYSPACE_BYTES_MAX + 16]; /* names the current database */
     bool has_exact_times; /* Redis 6 tells and replicates only relative ones */
+    bool lacks_counters;  /* of streams. They came with Redis 7.0, as PEXPIRETIME did */
     uint64_t keys, different, held;
     struct progress progress;
 };
@@ -75,17 +102,24 @@ static void digest_row(const struct page *page, struct digest *d, enum part_kind
         d->held_fields += held_is(stored_ms);
         if (at_ms != 0 && at_ms < page->began_ms + FIELD_TTL_MS_MIN)
             return;
-        d->sum += hash_bytes(pair, &at_ms, sizeof(at_ms));
+        d->sums[ELEMENTS] += pair;
+        d->sums[FIELD_TTLS] += hash_bytes(pair, &at_ms, sizeof(at_ms));
     } else if (kind == PART_LIST) {
-        d->sum = mix(d->sum, row);
+        d->sums[ELEMENTS] = mix(d->sums[ELEMENTS], row);
     } else if (kind == PART_ZSET) {
         uint64_t member = digest_words(kind, &row, 1);
         uint64_t score = part_take_score(&row);
-        d->sum += hash_bytes(member, &score, sizeof(score));
-    } else if (kind == PART_GROUPS || kind == PART_PENDING) {
-        d->sum += digest_words(kind, &row, kind == PART_GROUPS ? 2 : 3);
+        d->sums[ELEMENTS] += member;
+        d->sums[SCORES] += hash_bytes(member, &score, sizeof(score));
+    } else if (kind == PART_COUNTERS) {
+        d->sums[LAST_ID] = digest_words(kind, &row, 1);
+        d->sums[COUNTERS] = mix(kind, row);
+    } else if (kind == PART_GROUPS) {
+        d->sums[GROUPS] += digest_words(kind, &row, 2);
+    } else if (kind == PART_PENDING) {
+        d->sums[PENDING] += digest_words(kind, &row, 3);
     } else if (kind != PART_CONSUMERS) {
-        d->sum += mix(kind, row);
+        d->sums[kind == PART_ENTRIES ? ENTRIES : ELEMENTS] += mix(kind, row);
     }
     d->exists = true;
 }
@@ -121,7 +155,7 @@ static int on_entry(void *ctx, const struct entry_view *entry, struct failure *f
     d->type = part_forms[kind].type;
     d->expires_at_ms = entry->expires_at_ms;
     if (kind == PART_STRING)
-        d->sum = digest_string(entry->value);
+        d->sums[STRING] = digest_string(entry->value);
     for (struct slice rows = entry->value, row; kind != PART_STRING && leaf_take_word(&rows, &row);)
         digest_row(ctx, d, kind, row);
     return 0;
@@ -147,8 +181,9 @@ static const char *difference(const struct comparison *c, const struct digest *s
         return source->exists ? "is missing in Torc" : "is only in Torc";
     if (source->type != target->type)
         return "has another type";
-    if (source->sum != target->sum)
-        return "has another value";
+    for (enum aspect i = 0; i < ASPECTS; i++)
+        if (source->sums[i] != target->sums[i] && !(i == COUNTERS && c->lacks_counters))
+            return differences[i];
     int64_t a = held_true_time(source->expires_at_ms), b = held_true_time(target->expires_at_ms);
     return (c->has_exact_times ? a != b : !a != !b) ? "has another expiry time" : NULL;
 }
@@ -311,6 +346,7 @@ int compare_run(const struct args *args, struct redis_source *source, struct cli
         st = client_call_words(&source->client, failure, &probe, 2,
                                (const char *[]){"PEXPIRETIME", "torc:none"});
     c.has_exact_times = probe.type == RESP_REPLY_INTEGER;
+    c.lacks_counters = client_error_is(&probe, "ERR unknown");
     progress_start(&c.progress, 0);
     if (st == 0)
         st = (args->all ? compare_all : compare_one)(&c, source, failure);

@@ -102,11 +102,16 @@ static size_t append_others(const struct migration *m, bool json, struct buffer 
     size_t count = 0;
     for (size_t i = 0; !m->args->all && m->source && i < m->source->databases.count; i++) {
         const struct keyspaces_row *row = &m->source->databases.rows[i];
-        if (row->keys == 0 || strcmp(row->name, m->database) == 0)
+        if (strcmp(row->name, m->database) == 0)
             continue;
-        buffer_printf(out, json ? "%s\"%s\":%" PRIu64 : "%s%s (%" PRIu64,
-                      count++ ? (json ? "," : ", ") : "", row->name, row->keys);
-        buffer_append_str(out, json ? "" : row->keys == 1 ? " key)" : " keys)");
+        buffer_printf(out, json ? "%s\"%s\":" : "%s%s", count++ ? (json ? "," : ", ") : "",
+                      row->name);
+        if (row->keys == 0) /* the source has not counted them */
+            buffer_append_str(out, json ? "null" : "");
+        else if (json)
+            buffer_printf(out, "%" PRIu64, row->keys);
+        else
+            buffer_printf(out, " (%" PRIu64 " %s)", COUNTED(row->keys, "key", "keys"));
     }
     return count;
 }
@@ -232,7 +237,7 @@ static int copy(struct migration *m, const struct address_url *url, struct clien
     int st = m->args->dry_run ? dry_run_begin(&m->dry_run, target, m->sink, failure)
                               : client_connect(target, failure);
     if (st == 0)
-        st = redis_source_open(url, &m->args->secure, m->args->timeout_ms, failure, &m->source);
+        st = redis_source_open(url, m->args, m->args->timeout_ms, failure, &m->source);
     if (st < 0)
         return st;
     st = m->args->all ? copy_all(m, target, failure) : copy_database(m, m->database, failure);

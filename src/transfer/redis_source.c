@@ -204,6 +204,7 @@ static int learn(struct redis_source *s, struct failure *failure)
     if (st == 0 && !has_line(&server, "torc_version:"))
         st = ask(s, "", 2, (const char *[]){"INFO", "cluster"}, failure, &cluster);
     s->is_cluster = st == 0 && has_line(&cluster, "cluster_enabled:1");
+    s->has_stale_counts = has_line(&server, "kvrocks_");
     resp_reply_free(&server);
     resp_reply_free(&cluster);
     if (st == ST_DENIED)
@@ -216,13 +217,14 @@ static int learn(struct redis_source *s, struct failure *failure)
     return 0;
 }
 
-int redis_source_open(const struct address_url *url, const struct secure *secure,
-                      uint64_t timeout_ms, struct failure *failure,
-                      struct redis_source **ret_source)
+int redis_source_open(const struct address_url *url, const struct args *args, uint64_t timeout_ms,
+                      struct failure *failure, struct redis_source **ret_source)
 {
     struct redis_source *s = mem_zalloc(sizeof(*s));
     s->url = *url;
-    s->client = (struct client){.protocol = 2, .timeout_ms = timeout_ms, .secure = *secure};
+    if (url->password[0] == '\0')
+        memcpy(s->url.password, args->source_password, sizeof(s->url.password));
+    s->client = (struct client){.protocol = 2, .timeout_ms = timeout_ms, .secure = args->secure};
     s->client.secure.on = url->tls;
     int st = connect_to(s, &url->address, failure);
     if (st == 0)
@@ -263,33 +265,63 @@ int redis_source_use(struct redis_source *s, size_t i, const char *database,
     return st;
 }
 
-/* Without INFO: selects one database after the other, until the server has no more. */
-static int probe_databases(struct redis_source *s, struct failure *failure)
+/* Returns ST_NOTFOUND if the server has no such database, and ST_DENIED if it does not say. */
+static int try_select(struct redis_source *s, int number, struct failure *failure)
 {
-    for (int number = 0; number < KEYSPACES_MAX; number++) {
-        struct resp_reply reply;
-        char name[16];
-        snprintf(name, sizeof(name), "%d", number);
-        int st =
-            client_call_words(&s->client, failure, &reply, 2, (const char *[]){"SELECT", name});
-        if (st < 0)
-            return st;
-        bool refused = reply.type == RESP_REPLY_ERROR, absent = client_error_is(&reply, "ERR");
-        resp_reply_free(&reply);
-        if (absent && number > 0)
-            return 0;
-        if (refused)
-            break;
+    REPLY_AUTO struct resp_reply reply = {0};
+    char name[16];
+    snprintf(name, sizeof(name), "%d", number);
+    if (strcmp(name, s->database) == 0)
+        return 0;
+    int st = client_call_words(&s->client, failure, &reply, 2, (const char *[]){"SELECT", name});
+    if (st < 0)
+        return st;
+    if (reply.type != RESP_REPLY_ERROR) {
         snprintf(s->database, sizeof(s->database), "%s", name);
-        st = ask(s, "", 1, (const char *[]){"DBSIZE"}, failure, &reply);
-        if (st == ST_DENIED)
-            break;
-        if (st < 0)
-            return st;
-        if (reply.integer > 0)
-            keyspaces_add(&s->databases, name, (uint64_t)reply.integer);
-        resp_reply_free(&reply);
+        return 0;
     }
+    bool is_absent = client_error_is(&reply, "ERR") && !client_error_is(&reply, "ERR unknown");
+    return is_absent ? ST_NOTFOUND : ST_DENIED;
+}
+
+/* Lists the selected database, unless SCAN shows that it is empty. A count of 0 proves nothing. */
+static int probe_database(struct redis_source *s, bool needs_count, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply size = {0}, page = {0};
+    int st = client_call_words(&s->client, failure, &size, 1, (const char *[]){"DBSIZE"});
+    if (size.type == RESP_REPLY_ERROR && needs_count)
+        return ST_DENIED;
+    uint64_t keys =
+        size.type == RESP_REPLY_INTEGER && size.integer > 0 ? (uint64_t)size.integer : 0;
+    if (st == 0 && keys == 0)
+        st = client_call_words(&s->client, failure, &page, 2, (const char *[]){"SCAN", "0"});
+    bool is_empty = page.count == 2 && page.items[1].count == 0 &&
+                    slice_is_word(resp_reply_text(&page.items[0]), "0");
+    if (st == 0 && !is_empty)
+        keyspaces_add(&s->databases, s->database, keys);
+    return st;
+}
+
+/* Selects one database after the other, until the server has no more. If INFO has listed none,
+ * those that the user may select are enough. */
+static int probe_databases(struct redis_source *s, bool has_info, struct failure *failure)
+{
+    int st = try_select(s, INT32_MAX, failure);
+    if (st < 0 && st != ST_NOTFOUND && st != ST_DENIED)
+        return st;
+    bool has_one = st == 0; /* it ignores SELECT, as Kvrocks does */
+    st = 0;
+    for (int number = 0; st == 0 && number < KEYSPACES_MAX; number++) {
+        st = has_one && number > 0 ? ST_NOTFOUND : try_select(s, number, failure);
+        if (st == ST_NOTFOUND && number > 0)
+            return 0;
+        if (st == 0)
+            st = probe_database(s, !has_info, failure);
+    }
+    if (st < 0 && st != ST_NOTFOUND && st != ST_DENIED)
+        return st;
+    if (has_info)
+        return 0;
     return failure_set(failure, ST_UNSUPPORTED,
                        "%s does not show its databases: allow its user INFO, or SELECT and DBSIZE.",
                        s->name);
@@ -304,8 +336,10 @@ int redis_source_list(struct redis_source *s, bool count, struct failure *failur
         st = s->is_cluster ? redis_source_use(s, i, "0", failure) : 0;
         if (st == 0)
             st = keyspaces_list(&s->client, count, failure, &list);
-        if (st == ST_UNSUPPORTED)
-            st = probe_databases(s, failure);
+        if (s->has_stale_counts)
+            keyspaces_free(&list);
+        if (st == ST_UNSUPPORTED || (st == 0 && list.count == 0))
+            st = probe_databases(s, st == 0, failure);
         for (size_t k = 0; k < list.count; k++)
             keyspaces_add(&s->databases, list.rows[k].name, list.rows[k].keys);
         keyspaces_free(&list);

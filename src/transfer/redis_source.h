@@ -4,6 +4,7 @@
  * destination's. A Torc source counts as one node, since any node serves the whole cluster. */
 #pragma once
 
+#include "client/args.h"
 #include "client/client.h"
 #include "client/keyspaces.h"
 #include "transfer/scan.h"
@@ -17,6 +18,7 @@ struct redis_source {
     struct client client; /* connected to the current node */
     char database[CLIENT_KEYSPACE_BYTES_MAX + 1]; /* the connection's current database */
     bool is_cluster;
+    bool has_stale_counts;                        /* Kvrocks counts its keys only on request */
     struct address nodes[REDIS_SOURCE_NODES_MAX]; /* the masters, or the standalone server */
     size_t node_count;
     unsigned slots_missing;     /* slots that no master owns */
@@ -26,9 +28,8 @@ struct redis_source {
 };
 
 /* Discovers the nodes, and connects to the first. *ret_source is NULL on failure. */
-int redis_source_open(const struct address_url *url, const struct secure *secure,
-                      uint64_t timeout_ms, struct failure *failure,
-                      struct redis_source **ret_source);
+int redis_source_open(const struct address_url *url, const struct args *args, uint64_t timeout_ms,
+                      struct failure *failure, struct redis_source **ret_source);
 void redis_source_close(struct redis_source *source); /* NULL is allowed */
 
 /* Connects to node i and uses a database there. */
@@ -38,6 +39,6 @@ int redis_source_use(struct redis_source *source, size_t i, const char *database
  * missed without any error, so this notes whether slots have moved or are moving. */
 int redis_source_check_slots(struct redis_source *source, struct failure *failure);
 /* Lists the databases of all nodes, like keyspaces_list(). Returns ST_UNSUPPORTED if a Redis
- * refuses the commands needed for that. */
+ * refuses the commands needed for that. A database whose keys the source has not counted has 0. */
 int redis_source_list(struct redis_source *source, bool count, struct failure *failure);
 struct scan_from redis_source_scan(struct redis_source *source);

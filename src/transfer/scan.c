@@ -15,6 +15,7 @@
     ((int64_t)16 << 20)                   /* asked for at once, unless a single one is longer \
                                            */
 #define SIBLINGS_BYTES ((int64_t)1 << 20) /* what writes may leave in a key with siblings */
+#define BITMAP_BYTES   ((int64_t)1 << 20) /* a guess: Kvrocks refuses STRLEN for a bitmap */
 
 struct key_info {
     bool is_string, has_siblings;
@@ -87,6 +88,20 @@ static void ask(struct scan *s, const char *command, struct slice key)
     connection_queue(s->source->connection, 2, (struct slice[]){slice_str(command), key});
 }
 
+/* Kvrocks has types of its own. GET reads its bitmaps, but these have no form that Redis knows. */
+static bool is_opaque(struct slice type)
+{
+    return slice_is_word(type, "hyperloglog") || slice_is_word(type, "sortedint");
+}
+
+static int refuse_opaque(struct scan *s, struct slice key, struct slice type)
+{
+    part_begin(&s->collections.maker, (struct entry_view){.key = key});
+    return part_refuse(&s->collections.maker,
+                       "a %.*s of Kvrocks can't be copied: build it again in Torc", (int)type.len,
+                       (const char *)type.data);
+}
+
 /* Type, length and expiry of one key, asked for before. */
 static int receive_info(struct scan *s, struct slice key, struct key_info *ret_info)
 {
@@ -95,17 +110,22 @@ static int receive_info(struct scan *s, struct slice key, struct key_info *ret_i
     int st = scan_receive(s->from, "TYPE", RESP_REPLY_STATUS, s->failure, &reply);
     if (st < 0)
         return st;
-    info.is_string = slice_is_word(resp_reply_text(&reply), "string");
+    bool is_bitmap = slice_is_word(resp_reply_text(&reply), "bitmap");
+    info.bytes = is_bitmap ? BITMAP_BYTES : 0;
+    info.is_string = is_bitmap || slice_is_word(resp_reply_text(&reply), "string");
     for (enum head_type type = TYPE_HASH; type <= TYPE_STREAM && !s->from->only_strings; type++)
         if (slice_is_word(resp_reply_text(&reply), head_type_name(type)))
             info.type = type;
     if (slice_is_word(resp_reply_text(&reply), "none"))
         s->counts->vanished++;
+    else if (is_opaque(resp_reply_text(&reply)))
+        st = refuse_opaque(s, key, resp_reply_text(&reply));
     else if (!info.is_string && info.type == 0)
         count_left(s, key, resp_reply_text(&reply));
     resp_reply_free(&reply);
 
-    st = connection_receive(s->source->connection, s->failure, &reply);
+    if (st == 0)
+        st = connection_receive(s->source->connection, s->failure, &reply);
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_INTEGER && reply.integer > 0) /* other types: an error */

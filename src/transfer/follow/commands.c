@@ -4,7 +4,7 @@
 #include "base/codec.h"
 #include "base/number.h"
 
-#define SPARE_WORDS 1 /* that adapting may add */
+#define SPARE_WORDS 2 /* that adapting may add */
 
 /* --- parsing --- */
 
@@ -111,6 +111,50 @@ static void remove_words(struct command_words *w, size_t at, size_t count)
     memmove(w->argv + at, w->argv + at + count, (w->argc - at) * sizeof(*w->argv));
 }
 
+/* The command's key becomes KEYS[1], and its further arguments become ARGV. */
+static void turn_into_script(struct command_words *w, const char *script)
+{
+    memmove(w->argv + 2, w->argv, w->argc * sizeof(*w->argv));
+    w->argc += 2;
+    w->argv[0] = slice_str("EVAL");
+    w->argv[1] = slice_str(script);
+    w->argv[2] = slice_str("1");
+}
+
+/* HPEXPIREAT by the order of true times. A source may also send the fields for which the condition
+ * failed. ARGV: time GT|LT FIELDS count field ..., or with the condition last. */
+static const char expire_fields_script[] =
+    "local function true_time(at) "
+    "  return at == -1 and math.huge or at >= 2^45 and at < 2^45 + 2^44 and at - 2^45 or at "
+    "end "
+    "local new, first = true_time(tonumber(ARGV[1])), ARGV[2]:upper() == 'FIELDS' and 4 or 5 "
+    "local is_gt = ARGV[first == 4 and #ARGV or 2]:upper() == 'GT' "
+    "for i = first, first + ARGV[first - 1] - 1 do "
+    "  local old = true_time(redis.call('HPEXPIRETIME', KEYS[1], 'FIELDS', 1, ARGV[i])[1]) "
+    "  if new ~= old and (new > old) == is_gt then "
+    "    redis.call('HPEXPIREAT', KEYS[1], ARGV[1], 'FIELDS', 1, ARGV[i]) "
+    "  end "
+    "end";
+
+/* XREADGROUP is replicated as an XCLAIM for each entry, and Redis 7.0 sends nothing that advances
+ * the group's entries-read. So a claim that moves the group reads the entry first. */
+static const char deliver_script[] =
+    "for _, g in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do "
+    "  if g[2] == ARGV[1] and g[8] ~= ARGV[4] then "
+    "    redis.call('XREADGROUP', 'GROUP', g[2], ARGV[2], 'COUNT', 1, 'NOACK', "
+    "               'STREAMS', KEYS[1], '>') "
+    "  end "
+    "end "
+    "redis.call('XCLAIM', KEYS[1], unpack(ARGV))";
+
+/* XCLAIM key group consumer 0 id TIME ms RETRYCOUNT 1 FORCE JUSTID LASTID id. A claim of the latest
+ * delivery with JUSTID looks the same. */
+static bool may_be_delivery(const struct command_words *w)
+{
+    return w->argc == 14 && is(w, 0, "xclaim") && is(w, 9, "1") && is(w, 12, "lastid") &&
+           slice_equal(w->argv[5], w->argv[13]);
+}
+
 /* Returns the index behind a count at `at` and that many pairs. */
 static size_t behind_pairs(const struct command_words *w, size_t at)
 {
@@ -184,8 +228,12 @@ static struct time_place adapt(struct command_words *w)
         return adapt_restore(w);
     if (is(w, 0, "xadd") || is(w, 0, "xtrim"))
         adapt_trimming(w);
+    if (may_be_delivery(w))
+        turn_into_script(w, deliver_script);
     for (size_t i = 0; i < ARRAY_SIZE(forms); i++) {
         bool of_key = is(w, 0, forms[i].command);
+        if (of_key)
+            w->argc = 3; /* its condition held, and GT or LT could fail against a held time */
         if (of_key || is(w, 0, forms[i].field_command)) {
             w->argv[0] = slice_str(of_key ? "PEXPIREAT" : "HPEXPIREAT");
             return (struct time_place){2, &forms[i]};
@@ -206,6 +254,16 @@ bool commands_may_differ(const struct command_words *w)
     return false;
 }
 
+static bool compares_field_times(const struct command_words *w)
+{
+    uint64_t count = 0;
+    if (!is(w, 0, "hpexpireat") || w->argc < 7 ||
+        (is(w, 3, "fields") && number_parse_u64(w->argv[4], &count) < 0))
+        return false;
+    size_t at = count > 0 ? 5 + count : 3;
+    return is(w, at, "gt") || is(w, at, "lt");
+}
+
 int commands_adapt(struct command_words *w, int64_t now_ms, struct held *held)
 {
     struct time_place place = w->argc > 2 ? adapt(w) : (struct time_place){0};
@@ -217,13 +275,17 @@ int commands_adapt(struct command_words *w, int64_t now_ms, struct held *held)
         __builtin_add_overflow(at_ms, place.form->is_relative ? now_ms : 0, &at_ms) ||
         held_is(at_ms))
         return ST_RANGE;
+    bool of_fields = is(w, 0, "hsetex") || is(w, 0, "hpexpireat");
+    held->has_far_fields |= of_fields && at_ms >= HELD_SPAN_MS && at_ms < HELD_SHIFT_MS;
     if (at_ms >= 0 && at_ms < HELD_SPAN_MS) {
-        if (is(w, 0, "hsetex") || is(w, 0, "hpexpireat"))
+        if (of_fields)
             held->has_fields = true;
         else
             held_note_key(held, w->argv[is(w, 0, "msetex") ? 2 : 1], at_ms - now_ms);
         at_ms += HELD_SHIFT_MS;
     }
     w->argv[place.at] = slice_make(w->time, number_format_i64(w->time, at_ms));
+    if (held->has_far_fields && compares_field_times(w))
+        turn_into_script(w, expire_fields_script);
     return 0;
 }

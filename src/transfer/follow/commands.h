@@ -29,5 +29,6 @@ bool commands_may_differ(const struct command_words *words);
 
 /* Holds the expiry time that a write sets, and notes that in *held. A relative one, from Redis 6,
  * counts from now_ms. Also removes options that have no effect on a replica, and that Torc may
- * refuse. Returns ST_RANGE for a time that could not be told from a held one. */
+ * refuse. A write that would have another effect in Torc becomes a script. Returns ST_RANGE for a
+ * time that could not be told from a held one. */
 int commands_adapt(struct command_words *words, int64_t now_ms, struct held *held);

@@ -2,8 +2,7 @@
  * be on its way. It waits for the source's DEL. Torc has no such mode, so a move adds HELD_SHIFT_MS
  * to each expiry time of a key or a field, and subtracts it when it ends.
  *
- * The true time is thus stored with the key, and follows it through RENAME or COPY. The order of
- * times is kept, as GT and LT need. */
+ * The true time is thus stored with the key, and follows it through RENAME or COPY. */
 #pragma once
 
 #include "client/client.h"
@@ -24,6 +23,7 @@ static inline int64_t held_true_time(int64_t at_ms)
 
 struct held { /* all zero: nothing is held */
     bool has_keys, has_fields;
+    bool has_far_fields; /* a field's time is too late to be held, yet below the held ones */
     /* Recent keys with short TTLs, such as locks, by hash. A collision replaces the older one. */
     struct held_key {
         int database;

@@ -134,6 +134,12 @@ static int on_select(struct mirror *m, struct failure *failure)
     return mirror_select(m, m->words.argv[1], failure);
 }
 
+static int on_replconf(struct mirror *m, struct failure *failure)
+{
+    m->has_getack = true; /* a stream has no other REPLCONF */
+    return 0;
+}
+
 static int on_publish(struct mirror *m, struct failure *failure)
 {
     m->messages++;
@@ -239,7 +245,7 @@ static int add_command(struct mirror *m, struct failure *failure)
         int (*add)(struct mirror *m, struct failure *failure); /* NULL: it changes no data */
     } special[] = {
         {"multi", 1, NULL},           {"exec", 1, NULL},          {"ping", 1, NULL},
-        {"replconf", 1, NULL},        {"script", 1, NULL},        {"pfcount", 1, NULL},
+        {"replconf", 1, on_replconf}, {"script", 1, NULL},        {"pfcount", 1, NULL},
         {"select", 2, on_select},     {"publish", 1, on_publish}, {"spublish", 1, on_publish},
         {"eval", 1, on_eval},         {"evalsha", 1, on_eval},    {"flushall", 1, on_flushall},
         {"function", 2, on_function}, {"move", 3, on_move},       {"copy", 3, on_copy},
@@ -261,6 +267,22 @@ int mirror_add_unit(struct mirror *m, struct slice unit, struct failure *failure
     }
     applier_end_unit(&m->applier);
     return 0;
+}
+
+/* Each keyspace is asked: WAITAOF does not know which ones an earlier connection has written. */
+int mirror_sync(struct mirror *m, struct failure *failure)
+{
+    const struct slice argv[] = {slice_str("WAITAOF"), slice_str("1"), slice_str("0"),
+                                 slice_str("0")};
+    int st = 0;
+    for (int database = 0; st == 0 && database < MIRROR_DATABASES; database++) {
+        if (database != m->only_database && !(m->args->all && m->is_known[database]))
+            continue;
+        REPLY_AUTO struct resp_reply reply = {0};
+        st = applier_call(&m->applier, target_of(m, database), ARRAY_SIZE(argv), argv, failure,
+                          &reply);
+    }
+    return st;
 }
 
 /* --- the end --- */

@@ -20,6 +20,7 @@ struct mirror { /* all zero at first, but for the first three */
     uint64_t deletes;  /* could be expiries, which go on when all writers have stopped */
     uint64_t inexact;  /* commands_may_differ() */
     uint64_t messages; /* of PUBLISH, which are left out */
+    bool has_getack;   /* the source has asked for an acknowledgement; the caller resets it */
 
     /* Private: */
     int database;           /* that the source has selected */
@@ -34,6 +35,8 @@ int mirror_begin(struct mirror *m, struct failure *failure);
 int mirror_load(struct mirror *m, const struct temp_file *snapshot, struct failure *failure);
 /* Adds a result of commands_take_unit() to the applier, which the caller flushes. */
 int mirror_add_unit(struct mirror *m, struct slice unit, struct failure *failure);
+/* Waits until Torc has all applied writes on disk. ST_DENIED: it can't confirm that. */
+int mirror_sync(struct mirror *m, struct failure *failure);
 /* Releases the held TTLs of all keyspaces that were written. */
 int mirror_release(struct mirror *m, enum held_scope scope, struct failure *failure);
 void mirror_done(struct mirror *m);

@@ -12,6 +12,7 @@
 #include "client/interrupt.h"
 #include "client/now.h"
 #include "transfer/compare.h"
+#include "transfer/follow/forecast.h"
 #include "transfer/follow/mirror.h"
 #include "transfer/follow/receiver.h"
 
@@ -36,6 +37,7 @@ struct move {
     _Atomic bool is_watched;
     _Atomic bool asks_source;
     bool lacks_info; /* the source forbids INFO */
+    bool lacks_sync; /* Torc refuses WAITAOF */
 
     pthread_mutex_t lock;                             /* guards the rest while the watchdog runs */
     uint64_t keys, writes, lost_replies, progress_ms; /* note_progress() */
@@ -112,22 +114,37 @@ static uint64_t received(const struct move *m)
     return m->receiver.snapshot_offset + m->receiver.stream.bytes;
 }
 
-/* The source's replication offset; if it forbids INFO, what has been received. */
-static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_offset)
+static int ask_info(struct move *m, const char *section, struct failure *failure,
+                    struct resp_reply *ret_info)
 {
-    static const char field[] = "\nmaster_repl_offset:";
-    REPLY_AUTO struct resp_reply info = {0};
     struct client *client = &m->source->client;
-    if (!m->receiver.is_connected)
-        return failure_set(failure, ST_CLOSED,
-                           "the source is not connected, so Torc may lack its last writes.");
     if (client->connection != NULL && connection_is_closed(client->connection))
         client_disconnect(client);
     m->asks_source = true;
     int st = redis_source_use(m->source, 0, "0", failure);
     if (st == 0)
-        st = client_call_words(client, failure, &info, 2, (const char *[]){"INFO", "replication"});
+        st = client_call_words(client, failure, ret_info, 2, (const char *[]){"INFO", section});
     m->asks_source = false;
+    return st;
+}
+
+static bool is_shutting_down(struct move *m)
+{
+    REPLY_AUTO struct resp_reply info = {0};
+    struct failure ignored; /* the receiver reports a source that is down */
+    return ask_info(m, "server", &ignored, &info) == 0 && info.data != NULL &&
+           strstr((const char *)info.data, "\nshutdown_in_milliseconds:") != NULL;
+}
+
+/* The source's replication offset; if it forbids INFO, what has been received. */
+static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_offset)
+{
+    static const char field[] = "\nmaster_repl_offset:";
+    REPLY_AUTO struct resp_reply info = {0};
+    if (!m->receiver.is_connected)
+        return failure_set(failure, ST_CLOSED,
+                           "the source is not connected, so Torc may lack its last writes.");
+    int st = ask_info(m, "replication", failure, &info);
     if (st < 0)
         return st;
     const char *text = info.data != NULL ? (const char *)info.data : "", *at = strstr(text, field);
@@ -141,7 +158,29 @@ static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_off
         return failure_set(
             failure, ST_CLOSED,
             "the source has restarted or lost its primary, so Torc may lack writes.");
+    if (offset == m->receiver.applied && strstr(text, "failover_state:no-failover") != NULL &&
+        is_shutting_down(m))
+        m->receiver.final = offset;
     *ret_offset = offset;
+    return 0;
+}
+
+/* A GETACK does not say whether WAIT or WAITAOF is behind it, so both get their answer. */
+static int answer_getack(struct move *m, struct failure *failure)
+{
+    m->mirror.has_getack = false;
+    receiver_acknowledge(&m->receiver);
+    if (m->lacks_sync)
+        return 0;
+    int st = mirror_sync(&m->mirror, failure);
+    if (st == 0) {
+        m->receiver.synced = m->receiver.applied;
+        receiver_acknowledge(&m->receiver);
+    }
+    if (st != ST_DENIED)
+        return st;
+    m->lacks_sync = true;
+    fprintf(stderr, "torc: WAITAOF at the source will not count this import. %s\n", failure->text);
     return 0;
 }
 
@@ -184,11 +223,14 @@ static int apply_received(struct move *m, struct failure *failure, bool *ret_mor
                            (uint64_t)r->applied);
     if (parsed == ST_AGAIN && has_failed)
         return (*failure = r->failure).status;
-    *ret_more = parsed == 0;
-    return 0;
+    if (m->mirror.has_getack)
+        st = answer_getack(m, failure);
+    if (st == 0)
+        *ret_more = parsed == 0;
+    return st;
 }
 
-/* is_quiet: the latest batch had no write. */
+/* is_quiet: no write came since the last call. */
 static void report_lag(struct move *m, bool is_quiet)
 {
     char size[NUMBER_SIZE_TEXT_BYTES];
@@ -232,17 +274,32 @@ static void *report_stalls(void *ctx)
     return NULL;
 }
 
+/* Until the next regular batch, applies writes only if a client of the source waits for them. */
+static int serve_waits(struct move *m, uint64_t until_ms, struct failure *failure)
+{
+    int st = 0;
+    for (bool more = false; st == 0 && !more && is_following;) {
+        uint64_t now = now_ms();
+        if (now >= until_ms || !receiver_wait(&m->receiver, (int)(until_ms - now)))
+            break;
+        st = apply_received(m, failure, &more);
+    }
+    return st < 0 ? st : pause_until(0, failure);
+}
+
 static int follow(struct move *m, struct failure *failure)
 {
     int st = 0;
+    uint64_t writes = m->mirror.writes;
     for (is_following = true; st == 0 && is_following;) {
-        uint64_t began_ms = now_ms(), writes = m->mirror.writes;
+        uint64_t began_ms = now_ms();
         bool more = false;
         st = apply_received(m, failure, &more);
         if (st < 0)
             break;
         report_lag(m, m->mirror.writes == writes);
-        st = pause_until(more || !is_following ? 0 : began_ms + BATCH_EVERY_MS, failure);
+        writes = m->mirror.writes;
+        st = serve_waits(m, more ? 0 : began_ms + BATCH_EVERY_MS, failure);
     }
     is_following = false;
     return st;
@@ -355,12 +412,15 @@ static int run_move(struct move *m, struct failure *failure)
 {
     struct failure why;
     int st = mirror_begin(&m->mirror, failure);
+    if (st == 0)
+        st = forecast_warn(&m->mirror, &m->source->client, failure);
     if (st < 0)
         return st;
     catch_signals();
     st = copy_snapshot(m, failure);
     if (st == 0)
         st = copy_stream(m, failure);
+    receiver_stop(&m->receiver); /* the source must not wait for a replica that applies no more */
     print_notes(m);
     if (st == 0 && mirror_release(&m->mirror, HELD_URGENT, &why) < 0)
         failure_print(&why); /* release() covers these keys too */
@@ -433,7 +493,7 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
     if (st == 0 && args->release_ttls)
         return run_release(m, target, failure);
     if (st == 0)
-        st = redis_source_open(&m->url, &args->secure, args->timeout_ms, failure, &m->source);
+        st = redis_source_open(&m->url, args, args->timeout_ms, failure, &m->source);
     if (st < 0)
         return st;
     if (m->source->node_count > 1)
@@ -442,7 +502,6 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
                            "Stop its writers, and import without these options.");
     m->mirror.only_database = m->url.keyspace;
     st = args->follow ? run_move(m, failure) : 0;
-    receiver_stop(&m->receiver);
     return st == 0 && args->verify ? compare_run(args, m->source, target, failure, ret_equal) : st;
 }
 

@@ -1,7 +1,10 @@
 #include "transfer/follow/receiver.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/number.h"
@@ -13,6 +16,13 @@
 #define SNAPSHOTS_MAX  3     /* each costs the source a fork */
 #define GATHER_MS      2     /* a pause after a short read, which makes the next one longer */
 #define GATHER_BYTES   16384
+#define GETACK         "\nGETACK\r"
+
+static bool take_event(int fd)
+{
+    eventfd_t count;
+    return eventfd_read(fd, &count) == 0;
+}
 
 static int request(struct receiver *r, struct client *client)
 {
@@ -63,14 +73,26 @@ static int take(struct receiver *r, struct psync *p, struct slice bytes)
         r->snapshot_offset = (uint64_t)p->offset;
     r->is_connected = true;
     r->has_snapshot = true;
-    return temp_file_append(&r->stream, stream, &r->failure);
+    st = temp_file_append(&r->stream, stream, &r->failure);
+    /* Only a hint: a GETACK that two reads split is answered with the next regular batch. */
+    if (stream.len > 0 && memmem(stream.data, stream.len, GETACK, strlen(GETACK)) != NULL)
+        eventfd_write(r->asked_fd, 1);
+    return st;
 }
 
 static void acknowledge(struct receiver *r, struct connection *connection)
 {
-    char digits[NUMBER_TEXT_MAX];
+    char digits[2][NUMBER_TEXT_MAX];
+    uint64_t synced = r->synced, applied = r->applied;
+    uint64_t end = r->snapshot_offset + r->stream.bytes;
+    if (end == 0)
+        applied = 1; /* not the end of an empty stream, and within its first command */
+    else if (applied == end && end != r->final)
+        applied--;
     const struct slice ack[] = {slice_str("REPLCONF"), slice_str("ACK"),
-                                slice_make(digits, number_format_u64(digits, r->applied))};
+                                slice_make(digits[0], number_format_u64(digits[0], applied)),
+                                slice_str("FACK"),
+                                slice_make(digits[1], number_format_u64(digits[1], synced))};
     if (connection_unsent_bytes(connection) == 0)
         connection_queue(connection, ARRAY_SIZE(ack), ack);
 }
@@ -84,19 +106,21 @@ static int receive(struct receiver *r, struct redis_source *source, struct retry
     int st = request(r, &source->client);
     while (st == 0 && r->is_running) {
         buffer_clear(&bytes);
-        st = connection_receive_bytes(source->client.connection, ACK_EVERY_MS, &bytes, &r->failure);
+        st = connection_receive_bytes(source->client.connection, ACK_EVERY_MS, r->answered_fd,
+                                      &bytes, &r->failure);
         if (bytes.len > 0) {
             heard_ms = now_ms();
             st = take(r, &p, buffer_slice(&bytes));
         } else if (st == 0 && now_ms() - heard_ms > SILENCE_MS_MAX) {
             st = failure_set(&r->failure, ST_TIMEOUT, "%s has gone silent.", source->name);
         }
-        if (r->is_connected && now_ms() - acked_ms >= ACK_EVERY_MS) {
+        bool is_due = take_event(r->answered_fd) || now_ms() - acked_ms >= ACK_EVERY_MS;
+        if (r->is_connected && is_due) {
             acked_ms = now_ms();
             acknowledge(r, source->client.connection);
+        } else if (r->is_connected && bytes.len < GATHER_BYTES) {
+            poll(&(struct pollfd){.fd = r->answered_fd, .events = POLLIN}, 1, GATHER_MS);
         }
-        if (bytes.len < GATHER_BYTES && r->is_connected)
-            interrupt_poll(NULL, 0, GATHER_MS);
     }
     r->is_connected = false;
     if (p.is_full || r->stream.bytes > received)
@@ -124,7 +148,7 @@ static void *run(void *ctx)
     int st = 0;
     while (st == 0 && r->is_running) {
         struct redis_source *source;
-        st = redis_source_open(r->url, &r->args->secure, ARGS_TIMEOUT_MS, &r->failure, &source);
+        st = redis_source_open(r->url, r->args, ARGS_TIMEOUT_MS, &r->failure, &source);
         bool is_unreachable = st < 0;
         if (st == 0)
             st = receive(r, source, &retry);
@@ -136,13 +160,26 @@ static void *run(void *ctx)
     return NULL;
 }
 
+static void close_events(struct receiver *r)
+{
+    if (r->asked_fd >= 0)
+        close(r->asked_fd);
+    if (r->answered_fd >= 0)
+        close(r->answered_fd);
+}
+
 int receiver_start(struct receiver *r, struct failure *failure)
 {
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, &before); /* signals must wake the caller's thread */
     r->is_running = true;
-    int err = pthread_create(&r->thread, NULL, run, r);
+    r->asked_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    r->answered_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    int err =
+        r->asked_fd < 0 || r->answered_fd < 0 ? errno : pthread_create(&r->thread, NULL, run, r);
+    if (err != 0)
+        close_events(r);
     r->is_running = err == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return err != 0 ? failure_errno(failure, err, "can't start", "a thread") : 0;
@@ -153,7 +190,20 @@ void receiver_stop(struct receiver *r)
     if (!r->is_running)
         return;
     r->is_running = false;
+    receiver_acknowledge(r); /* wakes it */
     pthread_join(r->thread, NULL);
     temp_file_close(&r->snapshot);
     temp_file_close(&r->stream);
+    close_events(r);
+}
+
+bool receiver_wait(struct receiver *r, int wait_ms)
+{
+    interrupt_poll(&(struct pollfd){.fd = r->asked_fd, .events = POLLIN}, 1, wait_ms);
+    return take_event(r->asked_fd);
+}
+
+void receiver_acknowledge(struct receiver *r)
+{
+    eventfd_write(r->answered_fd, 1);
 }

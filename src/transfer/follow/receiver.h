@@ -3,7 +3,11 @@
  *
  * After a broken connection the stream continues at its next byte; an incomplete snapshot is
  * requested again. The receiver fails if the source can't continue. It never takes a second
- * snapshot, which could be that of a source that has restarted empty. */
+ * snapshot, which could be that of a source that has restarted empty.
+ *
+ * The stream's last byte is not acknowledged, because FAILOVER promotes the first replica that has
+ * all of it. WAIT and WAITAOF don't need that byte: they append a GETACK to the stream. SHUTDOWN
+ * does wait for it, hence `final`. */
 #pragma once
 
 #include <pthread.h>
@@ -15,7 +19,11 @@
 struct receiver {
     const struct args *args;
     const struct address_url *url;
-    _Atomic uint64_t applied; /* the replication offset that is acknowledged to the source */
+
+    /* Replication offsets, set by the caller: */
+    _Atomic uint64_t applied;
+    _Atomic uint64_t synced; /* what Torc has on disk */
+    _Atomic uint64_t final;  /* the source is shutting down, and its stream ends here */
 
     /* Set by the thread: */
     _Atomic bool has_snapshot; /* from then on, the next two belong to the caller */
@@ -28,6 +36,7 @@ struct receiver {
 
     /* Private: */
     pthread_t thread;
+    int asked_fd, answered_fd; /* eventfds: they wake the caller, and the thread */
     _Atomic bool is_running;
     char id[PSYNC_ID_BYTES + 1];
     unsigned snapshots; /* that the source has begun */
@@ -36,3 +45,9 @@ struct receiver {
 /* `args` and `url` are set, and all else is zero. */
 int receiver_start(struct receiver *r, struct failure *failure);
 void receiver_stop(struct receiver *r); /* also if it has not started */
+
+/* Returns true as soon as the source asks for an acknowledgement, and false after wait_ms or a
+ * signal. */
+bool receiver_wait(struct receiver *r, int wait_ms);
+/* Sends the offsets now, and not at the next interval. */
+void receiver_acknowledge(struct receiver *r);
