@@ -239,7 +239,8 @@ static void test_environment(void **state)
     assert_int_equal(load(s, NULL, "TORC_SERVICE_HOST=10.0.0.1", NULL, NULL, NULL), 0);
     static char *const others[] = {
         "TORC_SERVER=h:1", "TORC_USER=u", "TORC_BUILD=b", "TORC_TEST_SEED=1", "TORC_PORT=tcp://h:1",
-        "TORC_PORT_7400_TCP_ADDR=h", "TORC_CACERT=f", "TORC_CERT=f", "TORC_KEY=f",
+        "TORC_PORT_7400_TCP_ADDR=h", "TORC_SOURCE_PASSWORD=p", "TORC_CACERT=f", "TORC_CERT=f",
+        "TORC_KEY=f",
         /* of services `torc` and `torc-peer`, with other ports */
         "TORC_PORT_7402_TCP=tcp://h:7402", "TORC_PORT_7401_UDP_PORT=1",
         "TORC_PORT_9_SCTP_PROTO=sctp", "TORC_SERVICE_PORT_CLIENTS=1", "TORC_PEER_SERVICE_HOST=h",
