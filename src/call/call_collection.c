@@ -440,6 +440,7 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
         run->rows.sizes = call_settings(c)->debug_tiny_nodes ? TREE_SIZES_TINY : TREE_SIZES_DEFAULT;
         run->rows.sizes.large_bytes = engine_table_bytes(c->shard->engine);
         run->rows.long_bytes = long_bytes(c);
+        run->rows.seed = __atomic_load_n(&c->node->tree_seed, __ATOMIC_RELAXED);
     }
     run->opened = true;
     run->rows.now_ms = c->now_ms;

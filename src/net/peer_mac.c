@@ -2,6 +2,7 @@
 
 #include <sodium.h>
 
+#include "base/bytes.h"
 #include "base/check.h"
 #include "wire/sealed.h"
 
@@ -41,6 +42,13 @@ void peer_mac_init(struct peer_mac *m, struct slice secret)
 void peer_mac_init_handshake(struct peer_mac *m, struct slice secret)
 {
     init(m, "torc peer handshakes, version 1", secret);
+}
+
+uint64_t peer_mac_seed(struct slice secret)
+{
+    struct peer_mac m;
+    init(&m, "torc hash seeds, version 1", secret);
+    return bytes_get_u64(m.key);
 }
 
 static void compute_link(const struct datagram_mac *mac, struct slice record,

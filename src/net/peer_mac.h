@@ -21,3 +21,6 @@ void peer_mac_init_handshake(struct peer_mac *m, struct slice secret); /* of lin
 /* Of one direction of a link: for records only, each sealed once. */
 void peer_mac_init_link(struct peer_mac *m, const uint8_t key[PEER_MAC_KEY_BYTES]);
 void peer_mac_wipe(struct peer_mac *m);
+
+/* Derives a hash seed, from which the secret can't be computed. */
+uint64_t peer_mac_seed(struct slice secret);

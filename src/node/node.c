@@ -32,7 +32,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
     node->fenced = options->fenced;
     node->field_ttls = options->field_ttls;
     node->commit_on_sync = options->commit_on_sync;
-    node->hash_seed = options->hash_seed;
+    node->hash_seed = node->tree_seed = options->hash_seed;
     node->actor = options->actor;
     node->hlc_floor = options->hlc_floor;
     node->clock_kept = options->clock_kept;

@@ -315,6 +315,8 @@ struct node {
     uint64_t key_list_bytes;     /* of call/key_lists.c; relaxed atomic */
     char id[41];                 /* node id and run id, hexadecimal */
     char run_id[41];
+    uint64_t tree_seed;    /* of new trees (types/README.md); relaxed atomic */
+    uint64_t cluster_seed; /* from the cluster secret; set before any shard runs */
 };
 
 int node_create(const struct node_options *options, struct node **ret_node);

@@ -11,6 +11,7 @@
 #include "base/status.h"
 #include "host/log_file.h"
 #include "net/os.h"
+#include "net/peer_mac.h"
 #include "run/cluster_peers_private.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
@@ -303,6 +304,7 @@ int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]
                  server->dir.path, status_text(st));
     if (st < 0)
         return st;
+    server->shared.node->cluster_seed = peer_mac_seed(options.secret);
     options.self = (struct handshake_id){.version = wire_versions.own,
                                          .cluster = datadir_cluster(&server->dir),
                                          .node = server->dir.identity.node_id,

@@ -26,6 +26,7 @@
 #include "host/password.h"
 #include "net/listener.h"
 #include "net/os.h"
+#include "net/peer_mac.h"
 #include "net/peers.h"
 #include "node/node.h"
 #include "node/shares.h"
@@ -181,6 +182,8 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         return st;
     }
     node->damage = server->durable ? server->dir.tier->damage : NULL;
+    if (server->durable) /* the log's id is random, and no client sees it */
+        node->tree_seed = peer_mac_seed(slice_make(&server->dir.identity.log_id, sizeof(uint64_t)));
     node->loading = true; /* before any other thread knows the node */
     if (!server->durable && settings_one_redis(s))
         node_begin_with_homes(node);

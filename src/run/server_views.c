@@ -90,6 +90,13 @@ static void note_durable(struct server_views *v, struct cluster_view *view)
     pthread_mutex_unlock(&v->lock);
 }
 
+/* All members derive the same seed, so it is neither stored nor sent. */
+static void seed_trees(struct node *node, const struct cluster_view *view)
+{
+    if (view->cluster != 0)
+        __atomic_store_n(&node->tree_seed, node->cluster_seed ^ view->cluster, __ATOMIC_RELAXED);
+}
+
 void server_views_publish(struct server_views *v, struct cluster_view *view)
 {
     struct cluster_view *old = v->latest;
@@ -98,6 +105,8 @@ void server_views_publish(struct server_views *v, struct cluster_view *view)
     pthread_mutex_unlock(&v->lock);
     cluster_view_unref(old);
     note_durable(v, view);
+    if (v->recovered)
+        seed_trees(v->shared->node, view);
     for (unsigned i = 0; v->recovered && i < v->shared->count; i++) {
         struct view_task *task = mem_zalloc(sizeof(*task));
         *task =
@@ -113,6 +122,7 @@ void server_views_recovered(struct server_views *v)
     v->recovered = true;
     if (v->latest == NULL)
         return;
+    seed_trees(node, v->latest);
     for (unsigned i = 0; i < v->shared->count; i++)
         cluster_shard_view(v->shared->threads[i]->groups.cluster_shard,
                            cluster_view_ref(v->latest));

@@ -40,7 +40,7 @@ static void hold(struct collection_load *load, const struct head *head, const st
 static void begin_holding(struct collection_load *load)
 {
     struct nodes *n = &load->to->nodes;
-    const struct head head = {.type = n->head.type, .seed = n->rows->ops->random(n->rows)};
+    const struct head head = {.type = n->head.type, .seed = n->rows->seed};
     struct collection_walk walk;
     struct element e;
     collection_walk(load->to, 0, UINT64_MAX, false, &walk);
@@ -48,7 +48,6 @@ static void begin_holding(struct collection_load *load)
         hold(load, &head, &e);
     nodes_abandon(n);
     nodes_new_object(n);
-    n->head.seed = head.seed;
 }
 
 void collection_load_add(struct collection_load *load, const struct element *element)

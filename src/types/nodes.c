@@ -394,7 +394,7 @@ void nodes_new_object(struct nodes *n)
     CHECK(n->head.is_inline);
     empty_trees(n);
     draw_object_id(n);
-    n->head.seed = n->rows->ops->random(n->rows);
+    n->head.seed = n->rows->seed;
     n->head.next_node = 1;
     n->head.is_inline = false;
     n->new_object = true;

@@ -42,7 +42,7 @@ struct tree_rows_ops {
     /* Called after every TREE_ROWS_CHECK_NODES nodes; a long node counts as several. Anything but 0
      * stops the run. */
     int (*check)(struct tree_rows *rows);
-    /* For object ids, hash seeds and samples. A retry after ST_COLD must get the same sequence, or
+    /* For object ids and samples. A retry after ST_COLD must get the same sequence, or
      * it would hit different cold nodes. Every other run must get a different one, so that ids are
      * unique. */
     uint64_t (*random)(struct tree_rows *rows);
@@ -64,6 +64,7 @@ struct tree_rows {
     struct tree_sizes sizes;
     struct tree_ahead *ahead; /* tree_ahead.h; NULL: no read-ahead */
     struct draft_pool *pool;  /* draft_pool.h; NULL: inner nodes are searched linearly */
+    uint64_t seed;            /* of the hashes in new trees (element.h) */
     uint64_t now_ms;          /* fields of hashes expire by this time (hash_ttl.h) */
     uint64_t long_bytes; /* a larger collection may not fit in the cache; unused without sift() */
 

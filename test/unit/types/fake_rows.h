@@ -114,11 +114,13 @@ static inline struct fake fake_make(struct tree_sizes sizes, uint64_t seed)
                                              .adopt = fake_adopt,
                                              .check = fake_check,
                                              .random = fake_random};
-    return (struct fake){
-        .rows = {.ops = &ops, .sizes = sizes, .pool = draft_pool_create(FAKE_POOL_BYTES)},
-        .nodes = map_create(0),
-        .prng = prng_make(seed),
-        .checks_max = UINT64_MAX};
+    return (struct fake){.rows = {.ops = &ops,
+                                  .sizes = sizes,
+                                  .seed = seed,
+                                  .pool = draft_pool_create(FAKE_POOL_BYTES)},
+                         .nodes = map_create(0),
+                         .prng = prng_make(seed),
+                         .checks_max = UINT64_MAX};
 }
 
 /* `size_t at = 0; while ((row = fake_next(f, &at, &key)))` visits the nodes. */
@@ -155,7 +157,8 @@ static inline int fake_open(struct fake *f, enum head_type type, struct collecti
 {
     fake_recall(f);
     CHECK(f->rows.unsaved_bytes == 0);
-    f->rows = (struct tree_rows){.ops = f->rows.ops, .sizes = f->rows.sizes, .pool = f->rows.pool};
+    f->rows = (struct tree_rows){
+        .ops = f->rows.ops, .sizes = f->rows.sizes, .seed = f->rows.seed, .pool = f->rows.pool};
     f->gets = f->puts = f->removes = f->adopts = f->checks = 0;
     if (f->head.len == 0)
         return collection_open(c, &f->rows, f, type, NULL);

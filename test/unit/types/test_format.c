@@ -16,7 +16,7 @@
 
 #define S(text) slice_make(text, sizeof(text) - 1)
 
-/* The object id and the seed that the fake random() below produces. */
+/* The object id that the fake random() below produces, and the seed. */
 #define OBJECT "\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0"
 #define SEED   "\x03\0\0\0\0\0\0\0"
 /* XXH3-64 with seed 3, upper half. */
@@ -39,6 +39,7 @@ static void begin(enum head_type type, struct tree_sizes sizes)
     ops = *fake.rows.ops;
     ops.random = count_up;
     fake.rows.ops = &ops;
+    fake.rows.seed = 3;
     drawn = 0;
     assert_int_equal(fake_open(&fake, type, &c), 0);
 }
