@@ -5,6 +5,7 @@
 
 #include "base/double_text.h"
 #include "base/glob.h"
+#include "base/hash.h"
 #include "base/number.h"
 #include "call/args.h"
 #include "call/refusal.h"
@@ -154,6 +155,7 @@ struct scan_options {
     int64_t count;
     bool members_only;
     int64_t steps; /* remaining budget for matching */
+    bool with_tree;
 };
 
 static bool parse_scan_options(struct call *c, enum head_type type, struct scan_options *options)
@@ -166,6 +168,8 @@ static bool parse_scan_options(struct call *c, enum head_type type, struct scan_
             valid = options->count > 0;
         } else if (has_value && call_arg_is(c, i, "match")) {
             options->pattern = call_arg(c, ++i);
+        } else if (call_arg_is(c, i, "withtree")) {
+            options->with_tree = true;
         } else if (type != TYPE_HASH && call_arg_is(c, i, "novalues") && call_redis_74(c)) {
             reply_error(c, "ERR NOVALUES option can only be used in HSCAN");
             return false;
@@ -194,11 +198,18 @@ static bool next_match(struct call *c, struct collection_walk *walk, struct scan
     return false;
 }
 
+/* Two numbers: one changes with the order of the elements, the other with the tree. */
+static void reply_tree(struct call *c, const struct head *head)
+{
+    reply_int(c, element_hash(head, slice_str("order")));
+    reply_int(c, crc32c(0, head->object, HEAD_OBJECT_BYTES));
+}
+
 void elements_scan(struct call *c, enum head_type type)
 {
     OPEN_KEY_AUTO struct open_key k = {0};
     struct scan_options options = {slice_str("*"), SCAN_COUNT_DEFAULT, type == TYPE_SET,
-                                   MATCH_STEPS};
+                                   MATCH_STEPS, false};
     struct collection_walk walk, counting;
     struct element element;
     uint64_t cursor, matches = 0;
@@ -214,7 +225,10 @@ void elements_scan(struct call *c, enum head_type type)
         return;
     }
     options.steps = MATCH_STEPS;
-    reply_cursor(c, cursor);
+    char text[NUMBER_TEXT_MAX];
+    bool with_tree = options.with_tree && !k.collection.nodes.head.is_inline;
+    reply_array(c, with_tree ? 4 : 2);
+    reply_bulk(c, slice_make(text, number_format_u64(text, cursor)));
     reply_array(c, options.members_only ? matches : 2 * matches);
     for (; matches > 0 && next_match(c, &walk, &options, &element); matches--) {
         char score[DOUBLE_TEXT_BYTES]; /* a string in RESP3, too */
@@ -224,6 +238,8 @@ void elements_scan(struct call *c, enum head_type type)
         if (!options.members_only)
             reply_bulk(c, element.value);
     }
+    if (with_tree)
+        reply_tree(c, &k.collection.nodes.head);
 }
 
 /* --- samples --- */

@@ -19,6 +19,7 @@
 #include "client/progress.h"
 #include "client/quote.h"
 #include "transfer/csv.h"
+#include "transfer/export_libraries.h"
 #include "transfer/follow/held.h"
 #include "transfer/jsonl.h"
 #include "transfer/rdb_writer.h"
@@ -27,6 +28,7 @@
 #include "types/rdb_bytes.h"
 
 #define WRITE_BYTES              (256u << 10)
+#define HELD_BYTES_MAX           (16u << 20) /* of an unfinished key, if the output can't be truncated */
 #define RDB_VERSION_REDIS_7_4    12
 #define FUNCTION_DUMP_TAIL_BYTES 10 /* version and checksum */
 
@@ -46,6 +48,9 @@ struct export
     uint64_t formulas;              /* rows with a cell that a spreadsheet would run */
     struct sink_mark first_formula; /* has the key of the first */
     struct buffer out;
+    uint64_t written;    /* bytes before `out` */
+    uint64_t key_offset; /* where the current key's records begin */
+    bool had_records;    /* before that offset */
     struct scan_counts counts;
     const char *keyspace;    /* of the keys that come, with --all; else NULL */
     struct keyspaces others; /* that are left out */
@@ -71,6 +76,7 @@ static int write_out(struct export *ex, struct failure *failure)
                                  ex->path ? ex->path : "the standard output");
         at += (size_t)n;
     }
+    ex->written += ex->out.len;
     buffer_clear(&ex->out);
     return 0;
 }
@@ -112,6 +118,8 @@ static int begin_rdb(struct export *ex, struct client *client, struct failure *f
         quote_fprintf(stderr, "torc: function libraries are left out: %s\n",
                       (const char *)dump.data);
     bool has_any = dump.type == RESP_REPLY_STRING && dump.len > FUNCTION_DUMP_TAIL_BYTES;
+    if (has_any && ex->rdb.version != RDB_VERSION_VALKEY)
+        st = export_libraries_check(resp_reply_text(&dump), ex->args->target != NULL, failure);
     rdb_writer_begin(&ex->rdb,
                      slice_make(dump.data, has_any ? dump.len - FUNCTION_DUMP_TAIL_BYTES : 0));
     return st;
@@ -163,8 +171,28 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
     progress_update(&ex->progress, ex->counts.keys, ex->estimate, exported(ex));
     if (ex->format == FILE_RDB)
         return append_rdb(ex, &entry, failure);
+    if (entry.part.number == 1) {
+        ex->key_offset = ex->written + ex->out.len;
+        ex->had_records = ex->has_records;
+    }
     append_record(ex, &entry);
-    return ex->out.len >= WRITE_BYTES ? write_out(ex, failure) : 0;
+    bool holds = entry.part.more && ex->target[0] == '\0' && ex->key_offset >= ex->written;
+    return ex->out.len >= (holds ? HELD_BYTES_MAX : WRITE_BYTES) ? write_out(ex, failure) : 0;
+}
+
+static bool on_retract(void *ctx)
+{
+    struct export *ex = ctx;
+    if (ex->format == FILE_RDB) /* nothing is written before a key's last part */
+        return true;
+    if (ex->key_offset < ex->written) {
+        if (ex->target[0] == '\0' || ftruncate(ex->fd, (off_t)ex->key_offset) < 0)
+            return false;
+        ex->written = ex->key_offset;
+    }
+    ex->out.len = ex->key_offset - ex->written;
+    ex->has_records = ex->had_records;
+    return true;
 }
 
 static bool is_stdout(const struct stat *info)
@@ -198,7 +226,7 @@ static int open_output(struct export *ex, struct failure *failure)
     if (n < 0 || (size_t)n >= sizeof(ex->temporary))
         return failure_set(failure, ST_LIMIT, "the name %s is too long.", ex->path);
     interrupt_defer_exit(); /* the temporary file has to go first */
-    ex->fd = open(ex->temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+    ex->fd = open(ex->temporary, O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
     return ex->fd < 0 ? failure_errno(failure, errno, "can't create", ex->temporary) : 0;
 }
 
@@ -255,6 +283,7 @@ static int export_current(struct export *ex, struct client *client, struct failu
                                    .name = "the server",
                                    .advice = client_advice,
                                    .is_torc = true,
+                                   .retract = on_retract,
                                    .only_strings = args_format_is_table(ex->format)};
     int st = ex->format == FILE_RDB ? select_rdb(ex, client, failure) : 0;
     return st < 0 ? st : scan_run(&from, ex->args->match, on_item, ex, &ex->counts, failure);

@@ -40,12 +40,12 @@ static void add_entries(struct rdb_writer *w, struct slice rows)
         while (rows.len > 0 && count < RDB_STREAM_LISTPACK_ENTRIES) {
             struct slice row = part_take_word(&rows), word;
             struct stream_entry *entry = &entries[count++];
-            w->top = take_id(&row);
-            *entry = (struct stream_entry){.id = w->top, .bytes = row};
+            struct stream_id id = take_id(&row);
+            *entry = (struct stream_entry){.id = id, .bytes = row};
             for (; leaf_take_word(&row, &word); entry->words++)
                 w->has_two_forms |= listpack_has_two_forms(word);
             if (w->length++ == 0)
-                w->first = w->top;
+                w->first = id;
         }
         rdb_stream_append_entries(&w->body, entries, count,
                                   w->version == RDB_VERSION_WRITTEN ? listpack_append_word
@@ -122,7 +122,6 @@ static void append_group(struct buffer *out, struct slice row, struct slice *res
     append_consumers(out, (void *)claims.data, claims.len / sizeof(struct claim));
 }
 
-/* The counters are missing or too low if the stream was deleted while it was read. */
 static void append_stream_rest(struct rdb_writer *w)
 {
     BUFFER_AUTO struct buffer groups = {0};
@@ -130,11 +129,11 @@ static void append_stream_rest(struct rdb_writer *w)
     uint64_t count = 0;
     take_row(&rest, PART_COUNTERS, &row);
     rdb_append_length(&w->out, w->length);
-    rdb_stream_append_id(&w->out, stream_id_max(take_id(&row), w->top));
+    rdb_stream_append_id(&w->out, take_id(&row));
     rdb_stream_append_id(&w->out, w->first);
     uint64_t added = (uint64_t)part_take_number(&row);
     rdb_stream_append_id(&w->out, take_id(&row));
-    rdb_append_length(&w->out, added > w->length ? added : w->length);
+    rdb_append_length(&w->out, added);
     for (; take_row(&rest, PART_GROUPS, &row); count++)
         append_group(&groups, row, &rest);
     append_counted(&w->out, count, &groups);
@@ -202,7 +201,7 @@ static void begin_collection(struct rdb_writer *w, const struct entry_view *entr
     buffer_clear(&w->body);
     buffer_clear(&w->rest);
     w->count = w->length = 0;
-    w->first = w->top = STREAM_ID_MIN;
+    w->first = STREAM_ID_MIN;
 }
 
 static void add_row(struct rdb_writer *w, enum part_kind kind, struct slice row)

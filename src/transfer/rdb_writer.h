@@ -25,7 +25,7 @@ struct rdb_writer { /* all zero at first, but for the first three */
     uint8_t rdb_type;
     /* Of the current stream: */
     uint64_t length;
-    struct stream_id first, top;
+    struct stream_id first;
     struct buffer rest; /* its rows behind the entries, each after a byte with its kind */
 };
 

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "client/interrupt.h"
 #include "client/now.h"
+#include "ring/slot.h"
 #include "transfer/scan_collections.h"
 
 #define COUNT             "1000"
@@ -18,9 +19,15 @@
 
 struct key_info {
     bool is_string, has_siblings;
-    enum head_type type; /* of a collection that is wanted; else 0 */
-    int64_t bytes;       /* of the value */
-    int64_t expiry;      /* as the server answered: -1 none, -2 gone */
+    enum head_type type;  /* of a collection that is wanted; else 0 */
+    int64_t bytes;        /* of the value */
+    int64_t expiry;       /* as the server answered: -1 none, -2 gone */
+    uint64_t reread_rows; /* as in struct scan_key */
+};
+
+struct slot_progress {
+    bool begun;
+    struct buffer last_key;
 };
 
 struct scan {
@@ -34,6 +41,7 @@ struct scan {
     struct failure *failure;
     bool absolute; /* the server knows PEXPIRETIME */
     bool with_values, ended;
+    struct slot_progress *slots; /* NULL, or SLOT_COUNT */
     struct scan_collections collections;
 };
 
@@ -163,20 +171,23 @@ static int deliver_siblings(struct scan *s, struct slice key, const struct resp_
     return st;
 }
 
-static int fetch_collections(struct scan *s, const struct resp_reply *keys,
-                             const struct key_info *info)
+static int fetch_collections(struct scan *s, const struct resp_reply *keys, struct key_info *info)
 {
     MEM_AUTO struct scan_key *wanted = mem_alloc(keys->count * sizeof(wanted[0]));
     size_t count = 0;
     for (size_t i = 0; i < keys->count; i++)
         if (info[i].type != 0)
             wanted[count++] = (struct scan_key){
-                info[i].type, entry_of(s, resp_reply_text(&keys->items[i]), info[i].expiry)};
-    return scan_collections_read(&s->collections, wanted, count);
+                info[i].type, entry_of(s, resp_reply_text(&keys->items[i]), info[i].expiry), 0};
+    int st = scan_collections_read(&s->collections, wanted, count);
+    for (size_t i = 0, at = 0; i < keys->count; i++)
+        if (info[i].type != 0)
+            info[i].reread_rows = wanted[at++].reread_rows;
+    return st;
 }
 
 /* Values of keys[from, to), of which the strings are asked for. */
-static int fetch_values(struct scan *s, const struct resp_reply *keys, const struct key_info *info,
+static int fetch_values(struct scan *s, const struct resp_reply *keys, struct key_info *info,
                         size_t from, size_t to)
 {
     for (size_t i = from; i < to; i++) {
@@ -196,6 +207,8 @@ static int fetch_values(struct scan *s, const struct resp_reply *keys, const str
         else if (reply.type == RESP_REPLY_STRING)
             st = deliver(s, resp_reply_text(&keys->items[i]), resp_reply_text(&reply),
                          info[i].expiry, false);
+        else if (client_error_is(&reply, "WRONGTYPE") && s->collections.rereads < SCAN_REREADS_MAX)
+            info[i].reread_rows = SCAN_FIRST_ROWS;
         else if (reply.type == RESP_REPLY_NIL || client_error_is(&reply, "WRONGTYPE"))
             s->counts->vanished++;
         else
@@ -205,7 +218,8 @@ static int fetch_values(struct scan *s, const struct resp_reply *keys, const str
     return st;
 }
 
-/* One portion of keys: what they are, then their values in bites of bounded size. */
+/* One portion of keys: what they are, then their values in bites of bounded size. A key that was
+ * deleted or replaced meanwhile starts again, since its type and expiry may have changed. */
 static int take_keys(struct scan *s, const struct resp_reply *keys)
 {
     for (size_t i = 0; i < keys->count; i++) {
@@ -213,7 +227,7 @@ static int take_keys(struct scan *s, const struct resp_reply *keys)
             return unexpected(s, "SCAN", keys);
     }
     MEM_AUTO struct key_info *info = mem_zalloc(keys->count * sizeof(info[0]));
-    s->counts->keys += keys->count;
+    s->counts->keys += s->collections.rereads == 0 ? keys->count : 0;
     for (size_t i = 0; i < keys->count; i++) {
         struct slice key = resp_reply_text(&keys->items[i]);
         ask(s, "TYPE", key);
@@ -232,7 +246,16 @@ static int take_keys(struct scan *s, const struct resp_reply *keys)
         }
         st = fetch_values(s, keys, info, from, to);
     }
-    return st < 0 ? st : fetch_collections(s, keys, info);
+    if (st == 0)
+        st = fetch_collections(s, keys, info);
+    s->collections.rereads++;
+    for (size_t i = 0; st == 0 && i < keys->count; i++) {
+        s->collections.reread_rows = info[i].reread_rows;
+        if (info[i].reread_rows > 0)
+            st = take_keys(s, &(struct resp_reply){.items = &keys->items[i], .count = 1});
+    }
+    s->collections.rereads--;
+    return st;
 }
 
 /* PEXPIRETIME came with Redis 7.0; an older server tells only what is left. */
@@ -281,6 +304,30 @@ static int take_bare_keys(struct scan *s, const struct resp_reply *portion)
     return take_keys(s, &keys);
 }
 
+/* Torc's SCAN goes back when the keyspace spreads, or when a cursor's key is gone. In any layout it
+ * returns the keys of a slot in ascending order. So a key that is not above the last one of its
+ * slot has come before, or is newer than the scan. */
+static void drop_repeats(struct scan *s, struct resp_reply *portion)
+{
+    size_t kept = 0;
+    if (s->slots == NULL)
+        s->slots = mem_zalloc(SLOT_COUNT * sizeof(s->slots[0]));
+    for (size_t i = 0; i < portion->count; i++) {
+        struct resp_reply *item = &portion->items[i];
+        struct slice key = resp_reply_text(has_value(item) ? &item->items[0] : item);
+        struct slot_progress *slot = &s->slots[slot_of(key)];
+        if (slot->begun && slice_compare(key, buffer_slice(&slot->last_key)) <= 0) {
+            resp_reply_free(item);
+            continue;
+        }
+        slot->begun = true;
+        buffer_clear(&slot->last_key);
+        buffer_append_slice(&slot->last_key, key);
+        portion->items[kept++] = *item;
+    }
+    portion->count = kept;
+}
+
 /* The server reads the next portion while the values of this one are delivered. */
 static int take_portion(struct scan *s, struct slice cursor, struct resp_reply *portion)
 {
@@ -315,6 +362,8 @@ static int next_portion(struct scan *s, bool first)
                reply.items[1].type != RESP_REPLY_ARRAY) {
         st = unexpected(s, "SCAN", &reply);
     } else {
+        if (s->with_values && s->visit != NULL) /* only Torc accepts VALUES */
+            drop_repeats(s, &reply.items[1]);
         st = take_portion(s, resp_reply_text(&reply.items[0]), &reply.items[1]);
     }
     resp_reply_free(&reply);
@@ -352,6 +401,9 @@ static int take_portions(struct scan *s, const char *match)
 static int scan_end(struct scan *s, int st)
 {
     part_maker_free(&s->collections.maker);
+    for (size_t i = 0; s->slots != NULL && i < SLOT_COUNT; i++)
+        buffer_free(&s->slots[i].last_key);
+    free(s->slots);
     if (st < 0)
         client_disconnect(s->source); /* answers may still be on their way */
     return st;
@@ -362,7 +414,7 @@ int scan_run(const struct scan_from *from, const char *match, entry_visit visit,
 {
     struct scan s = scan_make(from, visit, ctx, counts, failure);
     int st = learn_expiry(&s);
-    s.with_values = from->is_torc && s.absolute;
+    s.with_values = from->is_torc; /* a user who may not run PEXPIRETIME gets no values */
     return scan_end(&s, st < 0 ? st : take_portions(&s, match));
 }
 

@@ -1,7 +1,7 @@
 /* All keys of a server's keyspace with values and expiries, in no order: SCAN, and pipelined
  * questions about each portion. A key that changes meanwhile may come with either value; one that
- * is there all the time comes at least once. A key with siblings comes once for each value. Types
- * of modules are counted and left. */
+ * is there all the time comes at least once, and with is_torc exactly once. A key with siblings
+ * comes once for each value. Types of modules are counted and left. */
 #pragma once
 
 #include "client/client.h"
@@ -28,6 +28,9 @@ struct scan_from {
     bool is_torc;      /* it may know SCAN ... VALUES, which spares most questions */
     /* Called with the visitor's context for each key that is counted and left. May be NULL. */
     void (*skipped)(void *ctx, struct slice key, const char *type);
+    /* Makes the visitor forget the parts of the unfinished key. Returns false if it can't. A second
+     * call changes nothing. May be NULL. */
+    bool (*retract)(void *ctx);
 };
 
 /* match NULL: all keys. Ends at the first failure, of the server or of `visit`. */

@@ -11,7 +11,7 @@
 #include "types/rdb_bytes.h"
 
 #define WINDOW_KEYS      32 /* keys whose first pages are requested in one pipeline */
-#define FIRST_PAGE_ROWS  100
+#define SAME_TREE_READS  2  /* later attempts go on in a new tree, if its order is the same */
 #define PAGE_BYTES       ((uint64_t)4 << 20)  /* target size of later pages */
 #define WHOLE_LIST_BYTES ((uint64_t)32 << 20) /* memory limit for reading a list at once */
 #define REPLY_ITEM_BYTES 96                   /* memory overhead per reply item */
@@ -28,6 +28,15 @@ struct pages {
     uint64_t count;                      /* rows to request in the next page */
     bool done;
     const char *refusal; /* NULL: none */
+    uint64_t bytes;      /* read so far */
+    bool lost;           /* the key was deleted or replaced */
+    bool doubtful;       /* a reply was as for a missing key, but may have another cause */
+
+    /* Scans only: */
+    bool with_tree;
+    int64_t order, tree; /* from the previous page; -1: none */
+
+    struct stream_id top; /* streams only: of the last row */
 
     /* Lists only: */
     uint64_t last[OVERLAP_ROWS]; /* checksums of the latest rows, by position modulo the size */
@@ -36,6 +45,9 @@ struct pages {
 
 static const char list_shifted[] = "the list changed while it was read, and is too large to be "
                                    "read at once: stop its writers, or use a snapshot or a backup";
+
+static const char key_lost[] = "it was deleted or replaced while it was read: try again, stop its "
+                               "writers, or use a snapshot or a backup";
 
 static const char *const page_commands[PART_REFUSED] = {
     [PART_HASH] = "HSCAN", [PART_SET] = "SSCAN",      [PART_LIST] = "LRANGE",
@@ -147,14 +159,51 @@ static void check_overlap(struct pages *p, const struct resp_reply *page)
         p->last[(first + i - 1) % OVERLAP_ROWS] = checksum_of(&page->items[i - 1]);
 }
 
+/* --- keys that are deleted or replaced --- */
+
+/* Returns true if the visitor has nothing of the current key any more, and it may be read again. */
+static bool retract(struct scan_collections *s)
+{
+    return s->rereads < SCAN_REREADS_MAX &&
+           (s->maker.entry.part.number == 1 ||
+            (s->from->retract != NULL && s->from->retract(s->maker.ctx)));
+}
+
+/* Checks that a page of a scan continues the previous one. */
+static void check_tree(struct scan_collections *s, struct pages *p, const struct resp_reply *reply)
+{
+    const struct resp_reply *rows = &reply->items[1];
+    int64_t order = reply->count == 4 ? reply->items[2].integer : -1;
+    int64_t tree = reply->count == 4 ? reply->items[3].integer : -1;
+    if (strcmp(p->cursor, "0") != 0)
+        p->lost =
+            order != p->order || (tree != p->tree && s->rereads < SAME_TREE_READS && retract(s));
+    else if (slice_is_word(resp_reply_text(&reply->items[0]), "0"))
+        return; /* the only page */
+    p->order = order;
+    p->tree = tree;
+    for (size_t i = 0; s->lacks_withtree && i < rows->count; i += part_forms[p->kind].words)
+        p->lost |= seen_add(&s->members, p->key, resp_reply_text(&rows->items[i]), 1) != 0;
+}
+
+static int check_type(struct scan_collections *s, struct pages *p)
+{
+    REPLY_AUTO struct resp_reply type = {0};
+    connection_queue(s->from->client->connection, 2, (struct slice[]){slice_str("TYPE"), p->key});
+    int st = scan_receive(s->from, "TYPE", RESP_REPLY_STATUS, s->maker.failure, &type);
+    p->lost =
+        st == 0 && !slice_is_word(resp_reply_text(&type), head_type_name(part_forms[p->kind].type));
+    return st;
+}
+
 /* --- pages --- */
 
 static struct pages pages_make(struct slice key, enum part_kind kind)
 {
-    return (struct pages){.key = key, .kind = kind, .cursor = "0", .count = FIRST_PAGE_ROWS};
+    return (struct pages){.key = key, .kind = kind, .cursor = "0", .count = SCAN_FIRST_ROWS};
 }
 
-static void ask_page(struct scan_collections *s, const struct pages *p)
+static void ask_page(struct scan_collections *s, struct pages *p)
 {
     char digits[2][NUMBER_TEXT_MAX];
     struct connection *connection = s->from->client->connection;
@@ -172,7 +221,10 @@ static void ask_page(struct scan_collections *s, const struct pages *p)
         connection_queue(connection, 6,
                          (struct slice[]){command, p->key, p->group, cursor, end, count});
     } else {
-        connection_queue(connection, 5, (struct slice[]){command, p->key, cursor, word, count});
+        p->with_tree = s->from->is_torc && !s->lacks_withtree;
+        connection_queue(
+            connection, p->with_tree ? 6 : 5,
+            (struct slice[]){command, p->key, cursor, word, count, slice_str("WITHTREE")});
     }
 }
 
@@ -199,6 +251,7 @@ static bool add_stream_row(struct part_maker *m, struct pages *p, const struct r
     }
     for (size_t i = 0; i < row->items[1].count; i++)
         part_add_word(m, resp_reply_text(&row->items[1].items[i]));
+    p->top = id;
     p->done |= !stream_id_next(&id);
     set_cursor(p, stream_id_format(text, id));
     return true;
@@ -210,9 +263,13 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
     bool of_stream = part_forms[p->kind].type == TYPE_STREAM;
     bool scans = !of_stream && p->kind != PART_LIST;
     size_t width = of_stream ? 1 : part_forms[p->kind].words;
-    const struct resp_reply *rows = scans && reply->count == 2 ? &reply->items[1] : reply;
-    if ((p->done = is_gone(reply)))
+    const struct resp_reply *rows = scans && reply->count >= 2 ? &reply->items[1] : reply;
+    if ((p->lost = is_gone(reply)))
         return 0;
+    if (p->with_tree && client_error_is(reply, "ERR syntax")) {
+        s->lacks_withtree = true;
+        return 0;
+    }
     if (client_error_is(reply, "ERR") && p->count > 1) { /* the reply may have been too long */
         p->count = 1;
         return 0;
@@ -220,6 +277,11 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
     if (rows->type != RESP_REPLY_ARRAY || rows->count % width != 0 ||
         (scans && (rows == reply || reply->items[0].len == 0)))
         return scan_unexpected(s->from, page_commands[p->kind], reply, m->failure);
+    if (scans)
+        check_tree(s, p, reply);
+    if (p->lost)
+        return 0;
+    p->doubtful |= rows->count == 0 && p->rows > 0;
     if (scans)
         set_cursor(p, resp_reply_text(&reply->items[0]));
     p->done = scans ? strcmp(p->cursor, "0") == 0 : rows->count < overlap_of(p) + p->count;
@@ -229,8 +291,10 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
     int st = p->kind == PART_HASH && rows->count > 0 ? read_expiries(s, p, rows, &times) : 0;
     for (size_t i = overlap_of(p); st == 0 && i < rows->count; i += width, p->rows++) {
         int64_t ms = times.count > 0 ? times.items[i / width].integer : -1;
-        if (ms == -2 || is_gone(&times)) /* the field has expired or was deleted meanwhile */
+        if (ms == -2 || is_gone(&times)) { /* the field has expired or was deleted meanwhile */
+            p->doubtful = true;
             continue;
+        }
         if (of_stream && !add_stream_row(m, p, &rows->items[i]))
             return scan_unexpected(s->from, page_commands[p->kind], reply, m->failure);
         for (size_t k = 0; !of_stream && k < width; k++)
@@ -239,7 +303,8 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
             part_add_number(m, ms < (int64_t)HASH_TTL_MS_MAX ? ms : (int64_t)HASH_TTL_MS_MAX);
         st = part_end_row(m, p->kind);
     }
-    uint64_t fit = 1 + p->count * PAGE_BYTES / (bytes_of(rows) + 1);
+    uint64_t bytes = bytes_of(rows), fit = 1 + p->count * PAGE_BYTES / (bytes + 1);
+    p->bytes += bytes;
     p->count = fit < PART_ROWS_MAX ? fit : PART_ROWS_MAX;
     return st;
 }
@@ -247,7 +312,7 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
 static int read_pages(struct scan_collections *s, struct pages *p)
 {
     int st = 0;
-    while (st == 0 && !p->done && p->refusal == NULL) {
+    while (st == 0 && !p->done && !p->lost && p->refusal == NULL) {
         REPLY_AUTO struct resp_reply reply = {0};
         if (interrupt_pending())
             return failure_set(s->maker.failure, ST_AGAIN, "interrupted.");
@@ -327,7 +392,8 @@ static int xinfo(struct scan_collections *s, const char *what, const struct slic
     return st;
 }
 
-static int read_group(struct scan_collections *s, const struct resp_reply *group)
+static int read_group(struct scan_collections *s, struct pages *entries,
+                      const struct resp_reply *group)
 {
     REPLY_AUTO struct resp_reply consumers = {0};
     struct part_maker *m = &s->maker;
@@ -344,50 +410,69 @@ static int read_group(struct scan_collections *s, const struct resp_reply *group
         part_add_word(m, resp_reply_text(field(&consumers.items[i], "name")));
         st = part_end_row(m, PART_CONSUMERS);
     }
-    return st < 0 ? st : read_pages(s, &pending);
+    if (st == 0)
+        st = read_pages(s, &pending);
+    entries->doubtful |= pending.lost; /* the stream, or only the group */
+    return st;
 }
 
 /* The metadata is read after the entries, so that the last id is not below any of them. */
-static int read_stream_rest(struct scan_collections *s, uint64_t entries)
+static int read_stream_rest(struct scan_collections *s, struct pages *p)
 {
     REPLY_AUTO struct resp_reply info = {0}, groups = {0};
     struct part_maker *m = &s->maker;
     int st = xinfo(s, "STREAM", NULL, &info);
-    if (st < 0 || info.count == 0)
+    struct stream_id last;
+    int64_t added = number_or(field(&info, "entries-added"), (int64_t)p->rows);
+    p->lost = !stream_id_parse(resp_reply_text(field(&info, "last-generated-id")), 0, &last) ||
+              stream_id_less(last, p->top) || (uint64_t)added < p->rows;
+    if (st < 0 || p->lost)
         return st;
     const struct resp_reply *deleted = field(&info, "max-deleted-entry-id");
     part_add_word(m, resp_reply_text(field(&info, "last-generated-id")));
-    part_add_number(m, number_or(field(&info, "entries-added"), (int64_t)entries));
+    part_add_number(m, added);
     part_add_word(m, deleted->len > 0 ? resp_reply_text(deleted) : slice_str("0-0"));
     st = part_end_row(m, PART_COUNTERS);
     if (st == 0)
         st = xinfo(s, "GROUPS", NULL, &groups);
+    p->lost = is_gone(&groups);
     for (size_t i = 0; st == 0 && i < groups.count; i++)
-        st = read_group(s, &groups.items[i]);
+        st = read_group(s, p, &groups.items[i]);
     return st;
 }
 
 /* --- keys --- */
 
-static int read_key(struct scan_collections *s, const struct scan_key *key, struct pages *p,
+static int read_key(struct scan_collections *s, struct scan_key *key, struct pages *p,
                     const struct resp_reply *first_page)
 {
     struct part_maker *m = &s->maker;
     part_begin(m, key->entry);
-    bool is_long_list = p->kind == PART_LIST && first_page->count >= FIRST_PAGE_ROWS;
+    s->members.keys_max = SEEN_KEYS_MAX;
+    bool is_long_list = p->kind == PART_LIST && first_page->count >= SCAN_FIRST_ROWS;
     int st = (is_long_list ? read_long_list : take_page)(s, p, first_page);
     if (st == 0)
         st = read_pages(s, p);
-    if (st == 0 && key->type == TYPE_STREAM)
-        st = read_stream_rest(s, p->rows);
+    seen_done(&s->members);
+    if (st == 0 && !p->lost && key->type == TYPE_STREAM)
+        st = read_stream_rest(s, p);
+    if (st == 0 && !p->lost && p->doubtful)
+        st = check_type(s, p);
     if (st < 0)
         return st;
+    if (p->lost && retract(s)) { /* most keys fit into one large page, which is of one moment */
+        key->reread_rows = p->rows == 0 ? SCAN_FIRST_ROWS
+                                        : 1 + PAGE_BYTES / (REPLY_ITEM_BYTES + p->bytes / p->rows);
+        return 0;
+    }
+    if (p->lost && p->refusal == NULL && m->row_count > 0)
+        p->refusal = key_lost;
     s->counts->collections += m->row_count > 0 && p->refusal == NULL && !m->too_long;
     s->counts->vanished += m->row_count == 0 && !m->too_long;
     return p->refusal != NULL ? part_refuse(m, "%s", p->refusal) : part_end(m);
 }
 
-int scan_collections_read(struct scan_collections *s, const struct scan_key *keys, size_t count)
+int scan_collections_read(struct scan_collections *s, struct scan_key *keys, size_t count)
 {
     int st = 0;
     for (size_t at = 0; st == 0 && at < count; at += WINDOW_KEYS) {
@@ -396,6 +481,8 @@ int scan_collections_read(struct scan_collections *s, const struct scan_key *key
         struct resp_reply replies[WINDOW_KEYS] = {0};
         for (size_t i = 0; i < window; i++) {
             pages[i] = pages_make(keys[at + i].entry.key, part_kind_of(keys[at + i].type));
+            if (s->rereads > 0 && pages[i].kind != PART_LIST)
+                pages[i].count = s->reread_rows;
             ask_page(s, &pages[i]);
         }
         for (size_t i = 0; st == 0 && i < window; i++)
