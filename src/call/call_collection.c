@@ -442,6 +442,7 @@ static bool open_empty(struct call *c, const struct key *key, enum head_type typ
         run->rows.sizes.large_bytes = engine_table_bytes(c->shard->engine);
         run->rows.long_bytes = long_bytes(c);
         run->rows.held_bytes_max = metrics_read(&c->node->large.machine_bytes) / HELD_PART;
+        run->rows.seed = __atomic_load_n(&c->node->tree_seed, __ATOMIC_RELAXED);
     }
     run->opened = true;
     run->rows.now_ms = c->now_ms;

@@ -5,6 +5,7 @@
 
 #include "base/double_text.h"
 #include "base/glob.h"
+#include "base/hash.h"
 #include "base/number.h"
 #include "call/args.h"
 #include "call/refusal.h"
@@ -155,6 +156,7 @@ struct scan_options {
     bool members_only;
     int64_t steps;   /* remaining budget for matching */
     bool persistent; /* a hash with field TTLs is refused */
+    bool with_tree;
 };
 
 static bool parse_scan_options(struct call *c, enum head_type type, struct scan_options *options)
@@ -169,6 +171,8 @@ static bool parse_scan_options(struct call *c, enum head_type type, struct scan_
             options->pattern = call_arg(c, ++i);
         } else if (type == TYPE_HASH && call_arg_is(c, i, "persistent")) {
             options->persistent = true;
+        } else if (call_arg_is(c, i, "withtree")) {
+            options->with_tree = true;
         } else if (type != TYPE_HASH && call_arg_is(c, i, "novalues") && call_redis_74(c)) {
             reply_error(c, "ERR NOVALUES option can only be used in HSCAN");
             return false;
@@ -197,6 +201,13 @@ static bool next_match(struct call *c, struct collection_walk *walk, struct scan
     return false;
 }
 
+/* Two numbers: one changes with the order of the elements, the other with the tree. */
+static void reply_tree(struct call *c, const struct head *head)
+{
+    reply_int(c, element_hash(head, slice_str("order")));
+    reply_int(c, crc32c(0, head->object, HEAD_OBJECT_BYTES));
+}
+
 void elements_scan(struct call *c, enum head_type type)
 {
     OPEN_KEY_AUTO struct open_key k = {0};
@@ -223,7 +234,10 @@ void elements_scan(struct call *c, enum head_type type)
         return;
     }
     options.steps = MATCH_STEPS;
-    reply_cursor(c, cursor);
+    char text[NUMBER_TEXT_MAX];
+    bool with_tree = options.with_tree && !k.collection.nodes.head.is_inline;
+    reply_array(c, with_tree ? 4 : 2);
+    reply_bulk(c, slice_make(text, number_format_u64(text, cursor)));
     reply_array(c, options.members_only ? matches : 2 * matches);
     for (; matches > 0 && next_match(c, &walk, &options, &element); matches--) {
         char score[DOUBLE_TEXT_BYTES]; /* a string in RESP3, too */
@@ -233,6 +247,8 @@ void elements_scan(struct call *c, enum head_type type)
         if (!options.members_only)
             reply_bulk(c, element.value);
     }
+    if (with_tree)
+        reply_tree(c, &k.collection.nodes.head);
 }
 
 /* --- samples --- */
