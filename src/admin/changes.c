@@ -21,6 +21,7 @@
 #define REPLY_BYTES     (8u << 20)
 #define SHARE_BYTES_MIN 4096
 #define SHARE_BYTES_MAX (1u << 20)
+#define LEAN_BYTES      BUDGET_SMALL_BYTES
 #define ROUNDS_MAX      4       /* for a call that has already found events */
 #define ROUND_US        1000000 /* the longest that a leaderless partition delays a round */
 #define FILTERED_US     1000000 /* the longest that a call spends skipping filtered events */
@@ -193,15 +194,27 @@ static void parts_choose(struct reading *x)
                                       : bytes;
     for (unsigned i = 0; i < count; i++) {
         parts[i].ask.count = events > 0 ? (uint32_t)events : 1;
-        parts[i].ask.bytes = (uint32_t)bytes;
+        parts[i].ask.bytes = x->lean ? LEAN_BYTES / count : (uint32_t)bytes;
     }
-    (alone != NULL ? alone : parts)->ask.alone = true;
+    (alone != NULL ? alone : parts)->ask.alone = !x->lean;
     x->round.count = count;
 }
 
+static void on_room(struct call *c)
+{
+    changes_ask(c->pending->impl);
+}
+
+/* A round claims room for a whole reply. Most rounds of a blocked reader find little or nothing. So
+ * while the budget is tight it starts with a lean round, which claims nothing and never waits. */
 void changes_ask(struct reading *x)
 {
     if (!check_history(x))
+        return;
+    x->lean = x->blocked && x->rounds == 0 && x->call->session->budget.resume == NULL &&
+              budget_is_tight(&x->front->node->large.budget);
+    if (!x->lean && x->mode != HISTORY_FROM_NOW &&
+        !session_budget_claim(x->call->session, REPLY_BYTES, on_room))
         return;
     parts_choose(x);
     x->round.due_us = x->mode != HISTORY_EVENTS
@@ -250,7 +263,8 @@ static void take_answers(struct reading *x)
         struct history_answer a = {.state = HISTORY_SILENT};
         history_answer_decode(buffer_slice(&p->answer), &a);
         bool dropped = a.events.left.len > 0 && is_full(x);
-        x->states[i] = (uint8_t)(dropped ? HISTORY_MORE : a.state);
+        x->states[i] =
+            (uint8_t)(dropped || (x->lean && a.state == HISTORY_LARGE) ? HISTORY_MORE : a.state);
         x->incarnations[i] = a.incarnation;
         if (!turned &&
             (dropped || a.state == HISTORY_LARGE)) /* ask this partition first next time */

@@ -34,6 +34,7 @@ struct reading {
     bool asking, in_handler, ended;
     bool polls, blocked;    /* counted in front.changes_pollers and blocked_clients, respectively */
     bool paced;             /* when the timer fires, poll_delay_us() still applies */
+    bool lean;              /* the round takes only short events: see changes_ask() */
     unsigned rounds;        /* rounds since all partitions were last asked */
     uint8_t *states;        /* enum history_state, for each partition of the cursor */
     uint32_t *incarnations; /* the incarnation that each partition reported */

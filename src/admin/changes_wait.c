@@ -98,6 +98,7 @@ void changes_rest(struct reading *x)
 {
     uint64_t us = (front_now_us(x->front) - x->begin_us) / PAUSE_SHARE;
     x->rounds = 0;
+    session_budget_unclaim(x->call->session);
     if (x->cursor.count == 1 && x->states[0] == HISTORY_AT_HEAD && !x->passed)
         wait_for_head(x);
     else

@@ -658,6 +658,7 @@ static void slot_keys_drive(struct call *c)
             .keys_only = true,
             .limit_rows = SLOT_BATCH_ROWS,
             .limit_bytes = SLOT_BATCH_BYTES,
+            .held_bytes = k->len,
             .partition = slot_partition_in(k->slot, k->home, c->node->partitions),
         };
         call_scan(c, &scan, on_slot_rows);

@@ -14,6 +14,14 @@
 
 static void reply_rows(struct call *c, int st, const struct call_rows *rows, bool keys_only)
 {
+    uint64_t most = large_reply_bytes_max(c->node, c->front->clustered);
+    if (st == ST_LIMIT && most < RANGE_REPLY_BYTES_MAX) {
+        reply_error(c,
+                    "ERR the reply would be too large; ask for less with LIMIT, or use SCAN. For "
+                    "more than %u MiB, raise the memory limit of the node's container",
+                    (unsigned)(most >> 20));
+        return;
+    }
     if (st < 0) {
         reply_scan_error(c, st);
         return;

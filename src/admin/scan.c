@@ -261,6 +261,7 @@ static struct call_scan next_batch(const struct call *c, const struct gather *g)
         .keys_only = g->values_bytes == 0,
         .limit_rows = g->batch_rows < rows ? g->batch_rows : rows,
         .limit_bytes = g->values_bytes != 0 ? g->values_bytes : BATCH_BYTES_MAX,
+        .held_bytes = g->len,
         .partition = -1,
         .has_cursor = g->home,
         .cursor = g->cursor,

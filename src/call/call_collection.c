@@ -147,6 +147,8 @@ static int rows_sift(struct tree_rows *rows, const struct nodes *list, struct sl
     bool reads = *tier_reads < SIFT_READS_MAX && rows->long_bytes != TINY_LONG_BYTES;
     run->search.sought = value;
     run->search.has = tree_leaf_has;
+    if (!run->search.looked)
+        run->search.bytes_max = shares_limit(c->node, SHARE_SIEVES);
     run->search.rows = list->head.nodes;
     int st = engine_sieve(shard->engine, &run->search, &key, reads ? tier_reads : NULL);
     if (st != ST_COLD || run->awaits_sieve)

@@ -30,8 +30,7 @@
 #include "command/stats/top_sampler.h"
 #include "node/shard_loan.h"
 
-#define KEYS_KEEP   4096 /* front->keys grown beyond this is given back */
-#define SCAN_COPIES 4    /* of its rows: loaded, collected, merged, and in the reply */
+#define KEYS_KEEP 4096 /* front->keys grown beyond this is given back */
 
 static struct shard_metrics *metrics_of(const struct session *s)
 {
@@ -192,6 +191,7 @@ static __attribute__((noinline)) void count_reply(struct session *s, const struc
 {
     command_stats_replied(&s->front->stats[c->command->id], bytes);
     session_budget_count(s);
+    session_budget_unclaim(s);
 }
 
 /* With a history no write is blind. false: the command runs again when the rows are here. */
@@ -345,16 +345,6 @@ static bool may_ask_nodes(const struct command *cmd)
            cmd->does == DO_client_kill || cmd->does == DO_client_unblock || cmd->does == DO_top;
 }
 
-/* Whether a scan waits for the budget. If not, its reply is reserved. */
-static bool scan_waits(struct session *s, const struct call *c)
-{
-    uint64_t bytes = SCAN_COPIES * s->front->stats[c->command->id].reply_bytes;
-    if (session_budget_delays(s, bytes))
-        return true;
-    session_budget_reserve(s, bytes);
-    return false;
-}
-
 /* dispatch_call() while the budget is tight. false: parked. */
 static __attribute__((noinline)) bool call_within_budget(struct session *s, struct call *c)
 {
@@ -385,8 +375,7 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
     bool nodes = unlikely(s->front->clustered) && may_ask_nodes(c->command);
     if ((c->command->flags & CMD_ASYNC) || nodes ||
         (unlikely(c->command->flags & CMD_PUBSUB) && pubsub_takes_long(s, c)))
-        return !((c->command->flags & CMD_READONLY) && scan_waits(s, c)) &&
-               run_pending(s, c, output_start, NULL);
+        return run_pending(s, c, output_start, NULL);
     const struct budget *budget = &c->node->large.budget;
     struct reply_mark mark = reply_mark(c->reply);
     if (unlikely(c->wrap != WRAP_NONE))

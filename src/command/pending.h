@@ -20,16 +20,18 @@ void pending_cancel(struct session *s);
 void pending_free(struct call_pending *p);
 
 /* Scans the current database over all shards, in key order. Each shard's rows are a consistent
- * snapshot. Only for CMD_ASYNC commands; the handler must return right after call_scan(). `then`
- * gets the same call, possibly before call_scan() returns, and either replies or scans again. The
- * rows are valid only inside `then`. Its `st` is 0, ST_LIMIT or ST_IO. */
+ * snapshot, unless they exceed its part of the longest reply (scan/scatter.h). Only for CMD_ASYNC
+ * commands; the handler must return right after call_scan(). `then` gets the same call, possibly
+ * before call_scan() returns, and either replies or scans again. The rows are valid only inside
+ * `then`. Its `st` is 0, ST_LIMIT or ST_IO. */
 struct call_scan {
     struct slice start, end; /* copied */
     bool has_start, has_end, start_exclusive, reverse, keys_only;
     bool strings_only;
     bool lost; /* scan the writes that lost a conflict (replica/lost.h) instead of the keys */
     uint64_t limit_rows, limit_bytes;
-    int partition; /* -1: all */
+    uint64_t held_bytes; /* what the caller keeps of earlier scans, for the budget */
+    int partition;       /* -1: all */
     /* If above 1: scan this many partitions from `partition` on, concatenated, not merged. */
     unsigned partitions;
     bool has_cursor; /* these two: as in struct machine_scan */

@@ -14,6 +14,7 @@
 
 #define COPIES_ALONE   2 /* of a request: as read, and in the log's batch */
 #define COPIES_CLUSTER 4 /* as read, and in an entry and two frames; routes count their own */
+#define COPIES_CLAIMED 3 /* of rows: collected, sent or merged, and in the reply */
 #define LAPSE_US       1000000
 #define CEILING_PART   3 /* of the machine; above it, an overdraft does not lapse */
 #define FETCHED_PART   4 /* of the machine; see session_budget_awaits_cache() */
@@ -41,7 +42,8 @@ static void overdraft_end(struct session *s)
 
 static bool blocks(const struct session *s)
 {
-    return s->wait == WAIT_KEYS || (s->wait == WAIT_PENDING && s->pending->blocks);
+    return s->wait == WAIT_KEYS ||
+           (s->wait == WAIT_PENDING && s->pending->blocks && s->budget.resume == NULL);
 }
 
 void session_budget_count(struct session *s)
@@ -131,6 +133,39 @@ static bool fits(const struct budget *b, const struct session_budget *q)
            (q->granted ? metrics_read(&b->tight_bytes) : budget_limit(b));
 }
 
+/* A call that has a claim goes first, as its end frees memory. */
+bool session_budget_claim(struct session *s, uint64_t bytes, void (*resume)(struct call *c))
+{
+    struct front *f = s->front;
+    struct session_budget *q = &s->budget;
+    bytes *= COPIES_CLAIMED;
+    if (bytes <= budget_of(s)->small_bytes || bytes <= q->reserved)
+        return true;
+    q->resume = resume;
+    q->wanted_bytes = bytes - q->reserved;
+    q->granted = q->overdraws;
+    if (q->overdraws ||
+        ((q->reserved != 0 || list_empty(&f->budget_waiters)) && fits(budget_of(s), q))) {
+        session_budget_reserve(s, bytes);
+        return true;
+    }
+    metrics_add(&f->node->metrics[f->shard->id].request_memory_waits, 1);
+    q->since_us = front_now_us(f);
+    (q->reserved != 0 ? list_push_front : list_push_back)(&f->budget_waiters, &q->link);
+    front_timer_by(f, q->since_us);
+    return false;
+}
+
+void session_budget_unclaim(struct session *s)
+{
+    if (s->budget.resume == NULL)
+        return;
+    s->budget.resume = NULL;
+    s->budget.granted = false;
+    session_budget_reserve(s, 0);
+    session_budget_count(s);
+}
+
 static bool may_go_on(struct session *s, uint64_t now_us)
 {
     struct session_budget *q = &s->budget;
@@ -159,11 +194,13 @@ void session_budget_wake(struct front *f)
         list_remove(node);
         list_push_back(&going, node);
         s->budget.granted = s->budget.active = true;
-        session_budget_reserve(s, s->budget.wanted_bytes);
+        session_budget_reserve(s, s->budget.reserved + s->budget.wanted_bytes);
     }
     while ((node = list_pop_front(&going)) != NULL) {
         struct session *s = list_entry(node, struct session, budget.link);
-        if (s->gather == NULL)
+        if (s->budget.resume != NULL)
+            s->budget.resume(&s->pending->call);
+        else if (s->gather == NULL)
             session_wake(s);
         else
             s->gather->ops->resume(s->gather);
@@ -231,7 +268,9 @@ static enum session_state admit_input(struct session *s)
 
 static void overdraft_lapse(struct session *s)
 {
-    if (budget_memory(budget_of(s)) < machine_part(s, CEILING_PART))
+    const struct budget *b = budget_of(s);
+    uint64_t claimed = s->budget.resume != NULL ? metrics_read(&b->bytes[BUDGET_RESERVED]) : 0;
+    if (budget_memory(b) + claimed < machine_part(s, CEILING_PART))
         overdraft_end(s);
 }
 

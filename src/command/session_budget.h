@@ -7,6 +7,7 @@
  *   a read               if its reply turns out long. That is dropped, and the read runs again
  *   any other command    if its recent replies on this shard were long
  *   a gather             before it asks for its remaining replies (gather.h)
+ *   a scan, or CHANGES   before each round, until it has claimed the most that the round can bring
  *
  * The node's oldest waiter may overdraw, until its request is answered and the reply is sent. After
  * a second the next one may too, unless a third of the machine's memory is in flight. So neither
@@ -31,6 +32,7 @@ struct session_budget {
     uint64_t arrived_bytes;          /* of the same, at the last look */
     uint64_t wanted_bytes;           /* are reserved when its wait ends */
     uint64_t since_us;               /* it began to wait, or to overdraw */
+    void (*resume)(struct call *c);  /* of the pending call, from its first claim on */
     bool active;                     /* session_budget_step() has something to do */
     bool granted;                    /* its wait has just ended */
     bool overdraws;
@@ -57,6 +59,11 @@ void session_budget_wait(struct session *s, uint64_t bytes);
 void session_budget_reserve(struct session *s, uint64_t bytes);
 /* Before a command whose reply comes later and may have `bytes`. true: the session is parked. */
 bool session_budget_delays(struct session *s, uint64_t bytes);
+/* Reserves room for `bytes` of rows and their copies, in all, for the session's pending call.
+ * false: the call must suspend. It keeps its earlier claim, and `resume` runs once it has this one.
+ */
+bool session_budget_claim(struct session *s, uint64_t bytes, void (*resume)(struct call *c));
+void session_budget_unclaim(struct session *s); /* the call's end does this too */
 /* From the front's timer: ends the waits for which there is room. */
 void session_budget_wake(struct front *f);
 

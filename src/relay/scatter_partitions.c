@@ -16,9 +16,8 @@
 #include "ring/slot.h"
 #include "route/reach.h"
 
-#define RESULT_HEAD_BYTES 5          /* enum machine_more and the number of rows */
-#define ROW_BYTES_MIN     8          /* lengths of key and value */
-#define HOME_ROUND_BYTES  (4u << 20) /* a round's rows come in one message */
+#define RESULT_HEAD_BYTES 5 /* enum machine_more and the number of rows */
+#define ROW_BYTES_MIN     8 /* lengths of key and value */
 
 struct partitions {
     struct route *route;     /* the current round; its results hold the rows' bytes */
@@ -129,7 +128,8 @@ static uint8_t level_of(const struct call *c)
     return c->front->reach->quorum >> c->db & 1 ? c->level : CLUSTER_LEVEL_DEFAULT;
 }
 
-static void add_scan(struct route *r, const struct call *c, const struct call_scan *ask)
+static void add_scan(struct route *r, const struct call *c, const struct call_scan *ask,
+                     bool strict)
 {
     struct machine_head head = route_layer_head(c->front, MACHINE_SCAN, UINT64_C(1) << c->db);
     struct machine_scan scan = {
@@ -143,7 +143,7 @@ static void add_scan(struct route *r, const struct call *c, const struct call_sc
         .strings_only = ask->strings_only,
         .lost = ask->lost,
         .limit_rows = ask->limit_rows,
-        .limit_bytes = ask->limit_bytes,
+        .limit_bytes = (ask->limit_bytes & ~UINT64_C(1)) | strict, /* see route/serve_scan.c */
         .has_cursor = ask->has_cursor,
         .cursor = ask->cursor,
     };
@@ -158,8 +158,6 @@ static void add_scan(struct route *r, const struct call *c, const struct call_sc
     if (ask->partition < 0 && home_of(c) != SLOT_NO_HOME) {
         first = slot_home_partition(home_of(c));
         count = 1;
-        scan.limit_bytes =
-            ask->limit_bytes < HOME_ROUND_BYTES ? ask->limit_bytes : HOME_ROUND_BYTES;
     }
     for (unsigned p = first; p < first + count; p++) {
         route_layer_add(r, c->front, p, 1, false, &head, &scan);
@@ -198,7 +196,7 @@ static void ask(struct scatter *s)
     if (s->counts)
         add_count(x->route, c);
     else
-        add_scan(x->route, c, &s->ask);
+        add_scan(x->route, c, &s->ask, s->strict);
     if (route_count(x->route) == 0 || route_go(x->route, on_done, s))
         on_done(s);
 }

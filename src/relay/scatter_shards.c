@@ -36,7 +36,7 @@ struct part {
 };
 
 struct shards {
-    struct scatter *scatter;
+    struct scatter *scatter; /* NULL: it has begun another round */
     struct shard *home;
     uint64_t now_ms;
     bool released;
@@ -76,7 +76,8 @@ static void all_freed(struct shards *x)
     free(x->found);
     free(x->shares);
     free(x);
-    scatter_free(s);
+    if (s != NULL)
+        scatter_free(s);
 }
 
 static void on_freed(struct env_task *task, struct shard *on)
@@ -161,7 +162,12 @@ static void part_done(struct part *part, int st)
 
 static void scan_done(struct engine_scan *scan, int st)
 {
-    part_done(container_of(scan, struct part, scan), st);
+    struct part *part = container_of(scan, struct part, scan);
+    if (st == 0 && part->share->of->scatter->strict && scatter_exceeds(scan))
+        st = ST_LIMIT;
+    if (st != 0)
+        engine_scan_free(scan);
+    part_done(part, st);
 }
 
 static void count_done(struct engine_count *count, int st)
@@ -265,6 +271,11 @@ static void ask(struct scatter *s)
     const struct node *node = home->node;
     int partition = s->counts ? -1 : s->ask.partition;
     unsigned count = partition < 0 ? node->shards : s->ask.partitions > 1 ? s->ask.partitions : 1;
+    struct shards *last = s->asked;
+    if (last != NULL) {
+        last->scatter = NULL;
+        send_all(last, share_free, all_freed);
+    }
     struct shards *x = mem_zalloc(sizeof(*x) + count * sizeof(x->parts[0]));
     x->scatter = s;
     x->home = home;

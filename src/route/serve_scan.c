@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "command/front_state.h"
 #include "command/scan/scan_cursors.h"
+#include "command/scan/scatter.h"
 #include "group/quorums.h"
 #include "route/serve_private.h"
 #include "store/engine_page.h"
@@ -222,7 +223,8 @@ static void on_scanned(struct engine_scan *scan, int st)
     }
     if (st == 0 && x->counts)
         x->counted += scan->row_count;
-    x->st = st;
+    /* An odd limit is strict (command/scan/scatter.h). Older builds let the first row in. */
+    x->st = st == 0 && (scan->limit_bytes & 1) && scatter_exceeds(scan) ? ST_LIMIT : st;
     if (!scan_waits(x))
         scan_end(i, x->st);
 }

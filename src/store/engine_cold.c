@@ -2,7 +2,8 @@
  *
  * Over several partitions their rows are merged by key. The tier has them partition by partition,
  * so a bounded chunk of each is read at a time, and read on when it is used up: memory is bounded
- * by partitions x chunk, whatever the range holds. */
+ * by partitions x chunk, whatever the range holds. A value that exceeds a chunk is left out, and
+ * read again if the merge takes its row. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -12,6 +13,7 @@
 
 #define CHUNK_ROWS_MAX   256u
 #define CHUNK_BYTES_MAX  (64u << 10) /* a chunk ends unless one more such row would fit */
+#define CHUNKS_BYTES_MIN (1u << 20)  /* all chunks may have this, or a quarter of limit_bytes */
 #define CANCEL_ROWS_MASK 1023u       /* how often a long run of dead rows looks for a cancel */
 #define TIDY_PAUSE_MS    500u        /* between two times that compaction is sent for, and ... */
 #define TIDY_BYTES_MS    10000u      /* ... more the more it may have to write: 10 MB a second */
@@ -20,6 +22,7 @@ struct cold_row {
     size_t key_at, key_len, value_len; /* in bytes; the value follows the key */
     uint64_t expire_ms;
     uint8_t type;
+    bool lacks_value;
 };
 
 struct cold_part {
@@ -36,7 +39,8 @@ struct cold {
     struct scan_impl *s;
     uint64_t dead; /* rows read that nobody can see, and that may go */
     struct tier_iter *it;
-    struct buffer from; /* of the latest seek: forward row >= from, reverse row < from */
+    uint64_t part_bytes; /* what each part may hold */
+    struct buffer from;  /* of the latest seek: forward row >= from, reverse row < from */
     struct cold_part *parts;
     unsigned parts_count;
     struct merge merge;
@@ -66,12 +70,15 @@ static void chunk_push(struct cold *c, struct cold_part *p, struct slice key,
                        const struct record *record)
 {
     struct slice value = c->s->ask.keys_only ? slice_make(NULL, 0) : record->value;
+    bool lacks_value = value.len > c->part_bytes;
+    value.len = lacks_value ? 0 : value.len;
     p->rows[p->count++] = (struct cold_row){
         .key_at = p->bytes.len,
         .key_len = key.len,
         .value_len = value.len,
         .expire_ms = record_expiry(record),
         .type = record_type(record),
+        .lacks_value = lacks_value,
     };
     buffer_append_slice(&p->bytes, key);
     buffer_append_slice(&p->bytes, value);
@@ -135,7 +142,9 @@ static int chunk_read(struct cold *c, struct cold_part *p)
             continue;
         size_t row_at = p->bytes.len;
         chunk_push(c, p, key, &record);
-        if (p->count == p->want || p->bytes.len + (p->bytes.len - row_at) > CHUNK_BYTES_MAX)
+        size_t bytes = p->bytes.len + (p->bytes.len - row_at);
+        if (p->count == p->want || p->rows[p->count - 1].lacks_value || bytes > CHUNK_BYTES_MAX ||
+            bytes > c->part_bytes)
             return 0;
     }
     return st;
@@ -156,10 +165,37 @@ static int part_next(struct cold *c, struct cold_part *p)
     return 0;
 }
 
+/* The value of the part's current row. It is valid until the iterator moves. */
+static int value_read(struct cold *c, const struct cold_part *p, struct slice *ret_value)
+{
+    const struct tier_ops *ops = c->s->e->tier->ops;
+    struct slice row, value, key;
+    struct record record;
+    buffer_clear(&c->from);
+    row_key_encode(&c->from, p->where.partition, p->where.generation, c->s->ask.keyspace,
+                   p->source.key);
+    if (c->s->ask.reverse)
+        buffer_append_u8(&c->from, 0);
+    int st = ops->iter_seek(c->it, buffer_slice(&c->from));
+    if (st == 0)
+        st = ops->iter_next(c->it, &row, &value);
+    if (st == ST_NOTFOUND ||
+        (st == 0 && !(row_in_part(c, p, row, &key) && slice_equal(key, p->source.key))))
+        return ST_IO;
+    if (st == 0)
+        st = record_decode(value, &record);
+    if (st == 0)
+        *ret_value = record.value;
+    return st;
+}
+
 static int add_cold(struct cold *c, const struct cold_part *p)
 {
     const struct cold_row *row = &p->rows[p->next - 1];
     struct slice value = slice_make(p->source.key.data + row->key_len, row->value_len);
+    int st = row->lacks_value ? value_read(c, p, &value) : 0;
+    if (st != 0)
+        return st;
     return scan_add(c->s, &(struct engine_row){p->source.key, value, row->expire_ms, row->type});
 }
 
@@ -220,6 +256,9 @@ static int cold_open(struct cold *c)
                                    flags, &c->it);
     if (st != 0)
         return st;
+    uint64_t bytes = s->ask.limit_bytes / 4;
+    bytes = bytes > CHUNKS_BYTES_MIN ? bytes : CHUNKS_BYTES_MIN;
+    c->part_bytes = s->parts_count > 1 ? bytes / s->parts_count : UINT64_MAX;
     c->parts = mem_zalloc(s->parts_count * sizeof(*c->parts));
     for (size_t i = 0; st == 0 && i < s->parts_count; i++) {
         struct cold_part *part = &c->parts[c->parts_count++];

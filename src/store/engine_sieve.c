@@ -27,7 +27,7 @@
 enum row_state { UNKNOWN, QUEUED, READING, HAS, LACKS };
 
 struct sieve {
-    struct list_node link; /* in e->sieves */
+    struct list_node link; /* in e->sieves, the least recently used first */
     struct engine *engine;
     uint32_t keyspace;
     uint16_t partition;
@@ -37,8 +37,9 @@ struct sieve {
     struct buffer queue;  /* numbers, as u64 */
     size_t queue_at;
     struct list_head waits;
-    uint64_t ticket, used_ms, bytes;
-    uint64_t begun_ms, ended_ms; /* of its last round */
+    uint64_t ticket, used_ms;
+    uint64_t memory_bytes, bytes; /* bytes: as counted in e->sieve_bytes */
+    uint64_t begun_ms, ended_ms;  /* of its last round */
 
     bool running; /* a read thread has the rest */
     struct work work;
@@ -278,21 +279,48 @@ static struct sieve *sieve_find(struct engine *e, const struct sieve_search *sea
         if (covers(s, key) && s->has == search->has &&
             slice_equal(buffer_slice(&s->sought), search->sought)) {
             s->used_ms = e->now_ms;
+            list_remove(node);
+            list_push_back(&e->sieves, node);
             return s;
         }
     }
     return NULL;
 }
 
-static struct sieve *sieve_create(struct engine *e, const struct sieve_search *search,
+/* Returns NULL if there is room for another sieve, else the one to wait for. */
+static struct sieve *make_room(struct engine *e, uint64_t bytes_max)
+{
+    struct sieve *reading = NULL;
+    uint64_t bytes = 0;
+    list_foreach (node, &e->sieves) {
+        struct sieve *s = sieve_of(node);
+        bytes += s->memory_bytes;
+        reading = s->running ? s : reading;
+    }
+    list_foreach_safe (node, spare, &e->sieves) {
+        if (bytes < bytes_max || reading != NULL)
+            break;
+        bytes -= sieve_of(node)->memory_bytes;
+        sieve_free(sieve_of(node));
+    }
+    return bytes < bytes_max ? NULL : reading;
+}
+
+/* Returns NULL if the search has to wait, and then sets its ticket. */
+static struct sieve *sieve_create(struct engine *e, struct sieve_search *search,
                                   const struct key *key)
 {
     uint64_t bytes_max = e->options.cache_bytes / CACHE_PART;
-    uint64_t bytes = sizeof(struct sieve) + search->sought.len + search->rows * ROW_BYTES;
-    if (bytes < bytes_max / SIEVES_MAX)
-        bytes = bytes_max / SIEVES_MAX;
-    if (e->sieve_bytes + bytes > bytes_max)
+    uint64_t memory_bytes = sizeof(struct sieve) + search->sought.len + search->rows * ROW_BYTES;
+    uint64_t bytes = memory_bytes > bytes_max / SIEVES_MAX ? memory_bytes : bytes_max / SIEVES_MAX;
+    if (e->sieve_bytes + bytes > bytes_max || e->sieve_bytes >= search->bytes_max)
         free_unused(e, e->fetches_open > 0 ? IDLE_FETCH_MS : IDLE_SHORT_MS);
+    const struct sieve *awaited = make_room(e, search->bytes_max);
+    if (awaited != NULL) {
+        search->lacks_room = true;
+        bytes_put_u64(search->ticket, awaited->ticket);
+        return NULL;
+    }
     struct sieve *s = mem_zalloc(sizeof(*s));
     s->engine = e;
     s->keyspace = key->keyspace;
@@ -302,6 +330,7 @@ static struct sieve *sieve_create(struct engine *e, const struct sieve_search *s
     s->has = search->has;
     s->blocks = map64_create(e->options.hash_seed);
     s->used_ms = s->begun_ms = s->ended_ms = e->now_ms;
+    s->memory_bytes = memory_bytes;
     s->bytes = bytes;
     s->work = (struct work){.run = batch_run, .done = batch_finished, .klass = WORK_SCAN};
     list_init(&s->waits);
@@ -338,8 +367,10 @@ int engine_sieve(struct engine *e, struct sieve_search *search, const struct key
             *state = has ? HAS : LACKS;
         return has ? 0 : ST_NOTFOUND;
     }
-    if (s == NULL)
+    if (s == NULL && !search->lacks_room)
         s = search->sieve = sieve_create(e, search, key);
+    if (s == NULL)
+        return ST_COLD;
     state = state_of(s, number_of(key));
     if (*state == UNKNOWN) {
         *state = QUEUED;

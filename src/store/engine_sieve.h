@@ -9,7 +9,10 @@
  *   of a list that keeps changing is exact, and examines again only what has changed.
  * - A sieve belongs to no request. Equal searches share it, and it is freed when it has been unused
  *   for a minute. It reads only while somebody waits for it.
- * - Beyond a quarter of the cache's size, unused sieves go sooner. Those in use have no limit.
+ * - Beyond a quarter of the cache's size, unused sieves go sooner.
+ * - Once the sieves have bytes_max, a new search waits for a sieve that is reading, and tries
+ * again. If none is reading, the least recently used ones go. So a request whose own searches
+ * exceed the limit keeps losing them, until fetch_gives_up() or its timeout ends it.
  * - A row that can't be read counts as having the value, so the caller reads it and gets the error.
  *
  * Use only on the engine's thread, or one that has borrowed its keys. */
@@ -23,11 +26,12 @@ struct sieve_search { /* valid for one run, within one turn */
     struct slice sought;
     /* Called on any thread. It must return true for a malformed row. */
     bool (*has)(struct slice row, struct slice sought);
-    uint64_t rows; /* about how many there are */
+    uint64_t rows;      /* about how many there are */
+    uint64_t bytes_max; /* of the engine's sieves, above 0; the last one may exceed it */
 
     /* These must start as 0. */
     struct sieve *sieve;
-    bool looked;
+    bool looked, lacks_room;
     uint8_t ticket[SIEVE_TICKET_BYTES];
 };
 

@@ -7,6 +7,8 @@
 #include "command/front_state.h"
 #include "command/relay_ops.h"
 
+#define TRIP_READS_MAX 8 /* that wait for the disk at once: each loads a row of any length */
+
 /* --- on a standalone node --- */
 
 struct trip_read {
@@ -20,7 +22,7 @@ struct trip { /* a round trip to one shard */
     struct changes_round *round;
     struct shard *owner;
     uint64_t lsn; /* the events found are logged below this position */
-    unsigned count, left;
+    unsigned count, begun, waiting;
     struct trip_read reads[];
 };
 
@@ -51,21 +53,16 @@ static void trip_back(struct env_task *task, struct shard *on)
     trips_count_down(round);
 }
 
-static void trip_count_down(struct trip *t)
-{
-    struct shard *home = t->round->front->shard;
-    if (--t->left > 0)
-        return;
-    if (t->owner != home)
-        t->lsn = shard_settle(t->owner);
-    trip_pass(t, t->owner, home, trip_back);
-}
+static void trip_arrived(struct env_task *task, struct shard *on);
 
 static void on_read(struct history_read *r)
 {
-    trip_count_down(container_of(r, struct trip_read, read)->trip);
+    struct trip *t = container_of(r, struct trip_read, read)->trip;
+    t->waiting--;
+    trip_arrived(&t->task, t->owner);
 }
 
+/* Begins the next reads, or sends the trip back after the last. */
 static void trip_arrived(struct env_task *task, struct shard *on)
 {
     struct trip *t = container_of(task, struct trip, task);
@@ -74,8 +71,8 @@ static void trip_arrived(struct env_task *task, struct shard *on)
      * groups. */
     const struct history h =
         cluster_view_clustered(on->view) ? (struct history){0} : history_of(on, db);
-    t->left = t->count + 1;
-    for (struct trip_read *x = t->reads; x < t->reads + t->count; x++) {
+    while (t->begun < t->count && t->waiting < TRIP_READS_MAX) {
+        struct trip_read *x = &t->reads[t->begun++];
         x->read = (struct history_read){.shard = on,
                                         .place = x->part->partition,
                                         .history = h,
@@ -83,9 +80,13 @@ static void trip_arrived(struct env_task *task, struct shard *on)
                                         .now_ms = on->now_ms,
                                         .ask = x->part->ask,
                                         .done = on_read};
-        t->left -= history_read_go(&x->read);
+        t->waiting += !history_read_go(&x->read);
     }
-    trip_count_down(t);
+    if (t->waiting > 0)
+        return;
+    if (on != t->round->front->shard)
+        t->lsn = shard_settle(on);
+    trip_pass(t, on, t->round->front->shard, trip_back);
 }
 
 static void ask_shards(struct changes_round *round)

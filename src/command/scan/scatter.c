@@ -7,12 +7,18 @@
 #include "command/dispatch.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
+#include "command/stats/timing.h"
 #include "ring/slot.h"
 #include "store/engine_page.h"
 
 #define ROUND_ROWS_SPARE 8          /* asked for beside a part's share of the limit */
 #define HOME_ROUND_ROWS  4096       /* a home is the only part */
 #define HOME_SMALL_BYTES (1u << 20) /* after a round with less, a home is asked for more rows */
+#define HOME_ROUND_BYTES (4u << 20) /* a round's rows come in one message */
+#define GUESS_ROW_BYTES  256
+#define GUESS_ROWS_MAX   4096
+#define ROOM_GROWTH      16
+#define NEXT_KEYS_FIRST  16
 
 struct scatter_kept {
     struct scatter_kept *next;
@@ -26,9 +32,129 @@ void scatter_free(struct scatter *s)
         free(k);
     }
     free(s->rows);
+    buffer_free(&s->next_end);
     free((void *)s->start.data);
     free((void *)s->end.data);
     free(s);
+}
+
+/* --- room --- */
+
+static uint64_t lower(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static bool has_home(const struct call *c)
+{
+    return c->front->homes[c->db] != SLOT_NO_HOME;
+}
+
+static unsigned parts_asked(const struct scatter *s)
+{
+    if (s->rest.partition >= 0)
+        return s->rest.partitions > 1 ? s->rest.partitions : 1;
+    if (!s->ops->rounds)
+        return s->call->node->shards;
+    return has_home(s->call) ? 1 : s->call->node->partitions;
+}
+
+static uint64_t reply_bytes_max(const struct scatter *s)
+{
+    return large_reply_bytes_max(s->call->node, s->ops->rounds);
+}
+
+static uint64_t room_bytes_max(const struct scatter *s)
+{
+    uint64_t bytes = s->rest.limit_bytes;
+    if (!s->ops->rounds || s->rest.partition >= 0)
+        bytes *= parts_asked(s);
+    else if (has_home(s->call))
+        bytes = lower(bytes, HOME_ROUND_BYTES);
+    return lower(bytes, reply_bytes_max(s));
+}
+
+static uint64_t kept_bytes(const struct scatter *s)
+{
+    return s->row_bytes + s->row_count * sizeof(*s->rows);
+}
+
+static struct command_stats *stats_of(const struct scatter *s)
+{
+    return &s->call->front->stats[s->call->command->id];
+}
+
+/* The command's next scans begin with the room that this round has needed. */
+static void room_note(const struct scatter *s)
+{
+    uint64_t most = 0;
+    for (const struct scatter_part *p = s->parts; p < s->parts + s->part_count; p++) {
+        uint64_t bytes = p->row_count * sizeof(*p->rows);
+        for (uint64_t i = 0; i < p->row_count; i++)
+            bytes += p->rows[i].key.len + p->rows[i].value.len;
+        most = bytes > most ? bytes : most;
+    }
+    command_stats_replied(stats_of(s), lower(most * s->part_count, s->room_bytes));
+}
+
+static uint64_t room_guess(const struct scatter *s)
+{
+    uint64_t rows = lower(lower(s->round_rows, s->rest.limit_rows), GUESS_ROWS_MAX);
+    uint64_t bytes = lower(rows * parts_asked(s), GUESS_ROWS_MAX) * GUESS_ROW_BYTES;
+    return lower(bytes + stats_of(s)->reply_bytes * 3 / 2, room_bytes_max(s));
+}
+
+/* Whether the scan can find its next keys before it reads their values. */
+static bool may_alternate(const struct scatter *s)
+{
+    return s->rest.partition < 0 && !s->ask.keys_only && !s->rest.lost && parts_asked(s) > 1 &&
+           s->ask.limit_bytes < s->rest.limit_bytes;
+}
+
+/* A part's rows have exceeded their share. Returns false if no other round can help. */
+static bool plan_retry(struct scatter *s)
+{
+    if (s->room_bytes < room_bytes_max(s)) {
+        s->room_bytes = lower(s->room_bytes * ROOM_GROWTH, room_bytes_max(s));
+    } else if (s->step == SCATTER_THEIR_VALUES) {
+        s->step = SCATTER_NEXT_KEYS;
+        s->next_keys /= 2;
+        return s->next_keys > 0;
+    } else if (may_alternate(s)) {
+        s->step = SCATTER_NEXT_KEYS;
+        s->next_keys = NEXT_KEYS_FIRST;
+    } else {
+        bool is_final =
+            !s->ops->rounds && (parts_asked(s) == 1 || s->ask.limit_bytes == s->rest.limit_bytes);
+        s->round_rows = lower(s->ask.limit_rows, s->ask.limit_bytes / sizeof(*s->rows) + 2) / 2;
+        return !is_final && s->rest.partitions <= 1 && s->round_rows > 0;
+    }
+    return true;
+}
+
+static void plan_round(struct scatter *s)
+{
+    struct call_scan *ask = &s->ask;
+    *ask = s->rest;
+    ask->limit_rows = lower(s->round_rows, s->rest.limit_rows - s->row_count);
+    ask->limit_bytes = s->room_bytes / parts_asked(s);
+    if (s->step != SCATTER_ROWS)
+        ask->limit_rows = lower(ask->limit_rows, s->next_keys);
+    ask->keys_only |= s->step == SCATTER_NEXT_KEYS;
+    s->keyspace = node_keyspace(s->call->node, s->call->db);
+    s->strict = s->room_bytes < room_bytes_max(s) || may_alternate(s);
+    if (s->step != SCATTER_THEIR_VALUES)
+        return;
+    s->strict = s->next_keys > 1;
+    ask->limit_bytes = s->room_bytes / s->next_parts;
+    if (ask->reverse) {
+        ask->start = buffer_slice(&s->next_end);
+        ask->has_start = true;
+        ask->start_exclusive = false;
+    } else {
+        ask->end = buffer_slice(&s->next_end);
+        ask->has_end = true;
+    }
 }
 
 /* --- rows of a round --- */
@@ -64,7 +190,7 @@ static void sift_down(const struct scatter *s, struct scatter_part **heap, unsig
 
 /* The parts' rows in the order of their keys, until one part has no more here, but has more there:
  * rows of others may lie behind those. false: so there has to be another round. */
-static bool merge(struct scatter *s)
+static bool merge(struct scatter *s, uint64_t limit_rows)
 {
     MEM_AUTO struct scatter_part **heap = mem_alloc(s->part_count * sizeof(struct scatter_part *));
     unsigned count = 0;
@@ -73,7 +199,7 @@ static bool merge(struct scatter *s)
             heap[count++] = &s->parts[i];
     for (unsigned i = count / 2; i-- > 0;)
         sift_down(s, heap, count, i);
-    while (count > 0 && s->row_count < s->limit_rows) {
+    while (count > 0 && s->row_count < limit_rows) {
         struct scatter_part *p = heap[0];
         take_row(s, p);
         if (p->next == p->row_count && p->more)
@@ -84,16 +210,16 @@ static bool merge(struct scatter *s)
             sift_down(s, heap, count, 0);
     }
     s->more = count > 0;
-    return count == 0 || s->row_count == s->limit_rows ||
+    return count == 0 || s->row_count == limit_rows ||
            s->rows[s->row_count - 1].type == ENGINE_ROW_DEAD;
 }
 
 /* Of parts that are partitions, one behind the other. */
 static bool take_in_order(struct scatter *s)
 {
-    for (unsigned i = 0; i < s->part_count && s->row_count < s->limit_rows && !s->more; i++) {
+    for (unsigned i = 0; i < s->part_count && s->row_count < s->rest.limit_rows && !s->more; i++) {
         struct scatter_part *p = &s->parts[i];
-        while (p->next < p->row_count && s->row_count < s->limit_rows)
+        while (p->next < p->row_count && s->row_count < s->rest.limit_rows)
             take_row(s, p);
         s->more = p->more || p->next < p->row_count;
         s->partition = (unsigned)s->ask.partition + i;
@@ -103,7 +229,7 @@ static bool take_in_order(struct scatter *s)
 
 static void rows_reserve(struct scatter *s)
 {
-    uint64_t found = 0, left = s->limit_rows - s->row_count;
+    uint64_t found = 0, left = s->rest.limit_rows - s->row_count;
     for (unsigned i = 0; i < s->part_count; i++)
         found += s->parts[i].row_count;
     uint64_t rows = s->row_count + (found < left ? found : left);
@@ -133,11 +259,11 @@ static void go_on_behind(struct scatter *s)
 {
     struct slice last = s->rows[s->row_count - 1].key;
     if (s->ask.reverse) {
-        s->ask.end = last; /* excluded, as ends are */
-        s->ask.has_end = true;
+        s->rest.end = last; /* excluded, as ends are */
+        s->rest.has_end = true;
     } else {
-        s->ask.start = last;
-        s->ask.has_start = s->ask.start_exclusive = true;
+        s->rest.start = last;
+        s->rest.has_start = s->rest.start_exclusive = true;
     }
 }
 
@@ -178,29 +304,49 @@ static void end(struct scatter *s, const struct call_rows *rows)
         dispatch_resumed(c->session);
 }
 
-static bool has_home(const struct call *c)
+/* Bounds the next round by the keys that this one has found. Returns false if there are none. */
+static bool take_next_keys(struct scatter *s)
 {
-    return c->front->homes[c->db] != SLOT_NO_HOME;
+    uint64_t rows = s->row_count, bytes = s->row_bytes;
+    merge(s, lower(rows + s->next_keys, s->rest.limit_rows));
+    if (s->row_count == rows)
+        return false;
+    buffer_clear(&s->next_end);
+    buffer_append_slice(&s->next_end, s->rows[s->row_count - 1].key);
+    if (!s->ask.reverse)
+        buffer_append_u8(&s->next_end, 0);
+    s->next_keys = s->row_count - rows;
+    s->next_parts = 0;
+    for (unsigned i = 0; i < s->part_count; i++)
+        s->next_parts += s->parts[i].next > 0;
+    s->row_count = rows;
+    s->row_bytes = bytes;
+    s->step = SCATTER_THEIR_VALUES;
+    return true;
 }
 
 /* Adds what a round has found to the rows. false: there has to be another one. */
 static bool take_rows(struct scatter *s)
 {
     bool in_order = s->ask.partitions > 1, again = s->ops->rounds && !in_order;
-    if (s->st == ST_LIMIT && again && s->ask.limit_rows > 1) {
-        s->round_rows = s->ask.limit_rows / 2; /* long rows: fewer at a time */
-        return false;
-    }
     if (s->st < 0)
-        return true;
+        return s->st != ST_LIMIT || !plan_retry(s);
     uint64_t rows = s->row_count, bytes = s->row_bytes;
     rows_reserve(s);
-    bool over = in_order ? take_in_order(s) : merge(s);
-    if (again && s->row_bytes > s->ask.limit_bytes) {
+    if (s->step == SCATTER_NEXT_KEYS)
+        return !take_next_keys(s);
+    bool over = in_order ? take_in_order(s) : merge(s, s->rest.limit_rows);
+    if ((again && s->row_bytes > s->rest.limit_bytes) ||
+        (s->row_count > 1 && kept_bytes(s) > reply_bytes_max(s))) {
         s->st = ST_LIMIT;
         return true;
     }
-    if (!over) {
+    if (s->step == SCATTER_THEIR_VALUES) {
+        s->step = SCATTER_NEXT_KEYS;
+        s->next_keys *= s->row_bytes - bytes < s->room_bytes / 8 ? 2 : 1;
+        s->more = over = s->row_count == s->rest.limit_rows;
+    }
+    if (!over && s->row_count > rows) {
         rows_keep(s, rows, s->row_bytes - bytes);
         go_on_behind(s);
         if (has_home(s->call) && s->row_bytes - bytes < HOME_SMALL_BYTES &&
@@ -219,6 +365,8 @@ static bool take(struct scatter *s)
         end(s, &rows);
         return true;
     }
+    if (s->st == 0)
+        room_note(s);
     if (s->st == 0 && s->part_count == 1 && !s->ops->rounds) { /* it has all: no copy */
         rows = (struct call_rows){only->rows, only->row_count, only->more, s->partition};
     } else {
@@ -233,12 +381,17 @@ static bool take(struct scatter *s)
 
 /* --- rounds --- */
 
-/* false: it waits for an answer; else it is over. */
+static void on_room(struct call *c);
+
+/* false: it waits for room or an answer; else it is over. */
 static bool run(struct scatter *s)
 {
     do {
-        uint64_t left = s->limit_rows - s->row_count;
-        s->ask.limit_rows = s->round_rows < left ? s->round_rows : left;
+        uint64_t bytes = s->rest.held_bytes + kept_bytes(s) + s->room_bytes;
+        if (!session_budget_claim(s->call->session, bytes, on_room))
+            return false;
+        if (!s->counts)
+            plan_round(s);
         s->answered = false;
         s->asking = true;
         s->ops->ask(s);
@@ -247,6 +400,11 @@ static bool run(struct scatter *s)
             return false;
     } while (!take(s));
     return true;
+}
+
+static void on_room(struct call *c)
+{
+    run(c->pending->impl);
 }
 
 static void answered(struct scatter *s)
@@ -274,7 +432,7 @@ static void on_cancel(struct call *c)
 {
     struct scatter *s = c->pending->impl;
     s->call = NULL;
-    s->ops->release(s);
+    s->asked != NULL ? s->ops->release(s) : scatter_free(s);
 }
 
 static struct scatter *scatter_create(struct call *c)
@@ -303,18 +461,18 @@ void call_scan(struct call *c, const struct call_scan *scan, call_scan_fn *then)
 {
     struct scatter *s = scatter_create(c);
     s->then_scan = then;
-    s->keyspace = node_keyspace(c->node, c->db);
-    s->ask = *scan;
-    s->ask.start = s->start = copy_of(scan->start);
-    s->ask.end = s->end = copy_of(scan->end);
+    s->rest = *scan;
+    s->rest.start = s->start = copy_of(scan->start);
+    s->rest.end = s->end = copy_of(scan->end);
     s->partition = (unsigned)scan->partition;
-    s->limit_rows = s->round_rows = scan->limit_rows;
+    s->round_rows = scan->limit_rows;
     if (s->ops->rounds && scan->partition < 0) {
         uint64_t rows = scan->limit_bytes / sizeof(struct engine_row) + 1; /* no more fit */
         rows = scan->limit_rows < rows ? scan->limit_rows : rows;
         s->round_rows =
             has_home(c) ? HOME_ROUND_ROWS : rows / c->node->partitions * 2 + ROUND_ROWS_SPARE;
     }
+    s->room_bytes = room_guess(s);
     start(s, c);
 }
 

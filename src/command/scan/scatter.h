@@ -8,6 +8,11 @@
  * first rows within `ask`, and returns them together. If the transport fetched less than the limit,
  * scatter.c starts another round after the last row that is known to be in order.
  *
+ * Each round first claims its room in the node's budget, and the parts divide that evenly. If a
+ * part's rows exceed their share, the round is repeated with more room, up to the longest reply.
+ * After that it asks for fewer rows. Even one value of each part may be too much, so a merge of
+ * values then alternates: one round finds the next keys, and one reads up to the last of them.
+ *
  * A scatter belongs to its call's shard. The transport frees it with scatter_free() once no request
  * in flight refers to it. */
 #pragma once
@@ -24,6 +29,8 @@ struct scatter_part {        /* what one shard or partition has found */
     uint64_t next; /* the next row to merge; private to scatter.c */
 };
 
+enum scatter_step { SCATTER_ROWS, SCATTER_NEXT_KEYS, SCATTER_THEIR_VALUES };
+
 struct scatter {
     struct call *call; /* NULL: the client is gone */
     const struct scatter_ops *ops;
@@ -32,6 +39,7 @@ struct scatter {
     /* The round's request. Valid and unchanged until it is answered; other threads may read it. */
     bool counts;
     struct call_scan ask;
+    bool strict;       /* ask.limit_bytes applies to a part's first row too */
     uint32_t keyspace; /* on a standalone node only */
     /* The answer. The transport owns it; valid until the next round or release(). */
     struct scatter_part *parts; /* in partition order, if specific partitions were requested */
@@ -40,7 +48,12 @@ struct scatter {
     /* private to scatter.c */
     call_scan_fn *then_scan; /* either this or then_count is set */
     call_count_fn *then_count;
-    uint64_t limit_rows, round_rows;
+    struct call_scan rest; /* the caller's request, from behind `rows` on */
+    uint64_t round_rows, room_bytes;
+    enum scatter_step step;
+    uint64_t next_keys;     /* how many to find, or were found */
+    unsigned next_parts;    /* how many parts have them */
+    struct buffer next_end; /* the bound behind them */
     bool asking, answered, replied;
     int st;
     struct engine_row *rows; /* merged so far */
@@ -67,3 +80,10 @@ void scatter_answered(struct scatter *s, int st);
 /* Call when the transport has replied with an error instead of returning rows. */
 void scatter_replied(struct scatter *s);
 void scatter_free(struct scatter *s);
+
+/* Whether a finished scan has let in a first row that a strict round must not get. */
+static inline bool scatter_exceeds(const struct engine_scan *scan)
+{
+    return scan->row_count > 0 &&
+           scan->rows[0].key.len + scan->rows[0].value.len > scan->limit_bytes;
+}

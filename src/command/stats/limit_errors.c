@@ -41,6 +41,7 @@ static const struct {
     {REFUSED_QUERY, "Protocol error: the request is larger than *"},
     {REFUSED_MEMORY, "a request of more than * does not fit in this node's memory*"},
     {REFUSED_MEMORY, "The reply would be longer than * fits in this node's memory*"},
+    {REFUSED_MEMORY, "the reply would be too large* raise the memory limit *"},
     {REFUSED_RATE, "a large request arrived at less than *"},
     {REFUSED_MESSAGE, "the message is longer than pubsub-peer-bytes*"},
     {REFUSED_SCRIPT_MEMORY, "The script was stopped, as it needed more memory *"},

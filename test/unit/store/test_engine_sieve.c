@@ -62,8 +62,9 @@ static void run(struct fixture *f, const char *sought, uint64_t rows, struct pas
 {
     struct row_name name;
     struct key key;
-    *p = (struct pass){.search = {.sought = slice_str(sought), .has = equals, .rows = rows},
-                       .rows.done = on_rows};
+    *p = (struct pass){
+        .search = {.sought = slice_str(sought), .has = equals, .rows = rows, .bytes_max = 32 << 20},
+        .rows.done = on_rows};
     for (uint64_t number = 0; number < ROWS; number++) {
         key = row_key(&name, number);
         int st = engine_sieve(f->e, &p->search, &key, NULL);
@@ -177,6 +178,25 @@ static void test_unused_one_makes_room(void **state)
     finish(&f);
 }
 
+static void test_waits_at_the_limit(void **state)
+{
+    const uint64_t many = 8 << 20; /* rows, whose sieve exceeds bytes_max */
+    struct fixture f;
+    struct pass first, second;
+    begin(&f);
+    run(&f, "job", many, &first);
+    uint64_t bytes = f.e->sieve_bytes;
+    run(&f, "other", ROWS, &second);
+    assert_int_equal(f.e->sieve_bytes, bytes);
+    work_later_all(&f.later);
+    assert_int_equal(second.woken, 1);
+    expect(&f, "job", 1, 0);
+    expect(&f, "other", 0, ROWS);
+    assert_true(f.e->sieve_bytes < bytes);
+    expect(&f, "other", ROWS - 1, 0);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -186,6 +206,7 @@ int main(void)
         cmocka_unit_test(test_stops_without_waiters),
         cmocka_unit_test(test_outlives_round_of_another),
         cmocka_unit_test(test_unused_one_makes_room),
+        cmocka_unit_test(test_waits_at_the_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
