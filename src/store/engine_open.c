@@ -142,6 +142,7 @@ int engine_create(const struct engine_options *options, struct engine **ret_engi
     list_init(&e->keyspaces);
     list_init(&e->drops);
     list_init(&e->scans_waiting);
+    list_init(&e->scans_pinning);
     list_init(&e->installs);
     list_init(&e->images);
     list_init(&e->changed);

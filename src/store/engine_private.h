@@ -282,13 +282,14 @@ struct engine {
 
     /* scans */
     struct list_head scans_waiting;
-    struct list_head installs; /* struct engine_install, from their last step on */
-    bool installing;           /* a bulk of theirs is being finished: no flush runs */
-    struct list_head images;   /* struct engine_image, until what they are of is flushed */
-    unsigned image_reads;      /* under way, of frozen rows */
-    uint64_t images_flushed;   /* flushed_sequence when they heard of a flush last */
-    uint64_t tidy_ms;          /* atomic: no scan has dead rows cleared away before this */
-    uint64_t ordered_until_ms; /* the ordered index stays */
+    struct list_head scans_pinning; /* the oldest first */
+    struct list_head installs;      /* struct engine_install, from their last step on */
+    bool installing;                /* a bulk of theirs is being finished: no flush runs */
+    struct list_head images;        /* struct engine_image, until what they are of is flushed */
+    unsigned image_reads;           /* under way, of frozen rows */
+    uint64_t images_flushed;        /* flushed_sequence when they heard of a flush last */
+    uint64_t tidy_ms;               /* atomic: no scan has dead rows cleared away before this */
+    uint64_t ordered_until_ms;      /* the ordered index stays */
     bool ordered_wanted;
     bool ordered_nodes; /* it has only the rows of nodes */
 

@@ -6,6 +6,7 @@
 #include "base/status.h"
 #include "store/engine_merge.h"
 #include "store/engine_page.h"
+#include "store/table_pins.h"
 
 #define SHORT_ROWS_MAX  2048 /* such a scan does not queue behind long ones */
 #define BLOCK_BYTES_MIN (16u << 10)
@@ -180,12 +181,29 @@ static void impl_free(struct scan_impl *s)
     free(s);
 }
 
+static void pin(struct scan_impl *s)
+{
+    table_pin(s->e->table);
+    s->pin_mark = table_pins_mark(s->e->table);
+    list_push_back(&s->e->scans_pinning, &s->link);
+}
+
+static void unpin(struct scan_impl *s)
+{
+    list_remove(&s->link);
+    table_unpin(s->e->table);
+    struct list_node *oldest = list_first(&s->e->scans_pinning);
+    if (oldest != NULL)
+        table_pins_advance(s->e->table, list_entry(oldest, struct scan_impl, link)->pin_mark);
+}
+
 static void finish(struct scan_impl *s)
 {
     struct engine_scan *scan = s->scan;
     if (s->snapshot != NULL)
         s->e->tier->ops->snapshot_release(s->e->tier, s->snapshot);
-    table_unpin(s->e->table);
+    if (s->hot_count > 0)
+        unpin(s);
     s->running = false;
     if (scan == NULL) {
         impl_free(s);
@@ -246,9 +264,10 @@ static void start(struct scan_impl *s)
         s->ask.now_ms = s->ask.judge_ms(s->scan);
     else if (s->ask.now_ms < e->now_ms)
         s->ask.now_ms = e->now_ms; /* it waited, and sees this moment */
-    table_pin(e->table);
     if (engine_unflushed(e))
         collect(s);
+    if (s->hot_count > 0)
+        pin(s);
     find_parts(s);
     if (s->parts_count == 0) {
         s->st = s->dead_max != 0 ? scan_page(s) : scan_hot_only(s);

@@ -29,8 +29,9 @@ struct scan_part { /* of those that have rows in the tier */
 struct scan_impl {
     struct engine *e;
     struct engine_scan *scan; /* NULL once cancelled */
-    struct list_node link;    /* in e->scans_waiting */
-    struct engine_scan ask;   /* what was asked; the slices point into `bounds` */
+    struct list_node link;    /* in e->scans_waiting or e->scans_pinning */
+    uint64_t pin_mark;
+    struct engine_scan ask; /* what was asked; the slices point into `bounds` */
     struct buffer bounds;
     uint64_t dead_max; /* of engine_scan_page(); 0: none */
     struct scan_hot *hot;

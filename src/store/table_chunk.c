@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/pages.h"
+#include "store/table_pins.h"
 #include "store/table_private.h"
 
 #define SPARE_PART        8 /* of all chunks, so many parts are kept free at most */
@@ -270,16 +271,27 @@ void chunk_free(struct table *t, struct chunk *c)
     if (t->expire_number == moved->number)
         t->expire_offset = 0;
     moved->number = c->number;
+    t->limbo_entered += t->pins > 0;
     if (t->pins > 0)
         list_push_back(&t->limbo, &c->link);
     else
         chunk_recycle(t, c);
 }
 
+uint64_t table_pins_mark(const struct table *t)
+{
+    return t->limbo_entered;
+}
+
+void table_pins_advance(struct table *t, uint64_t mark)
+{
+    for (; t->limbo_left < mark; t->limbo_left++)
+        chunk_recycle(t, list_entry(list_pop_front(&t->limbo), struct chunk, link));
+}
+
 void chunks_unpin(struct table *t)
 {
-    for (struct list_node *node; (node = list_pop_front(&t->limbo)) != NULL;)
-        chunk_recycle(t, list_entry(node, struct chunk, link));
+    table_pins_advance(t, t->limbo_entered);
 }
 
 void chunk_move(struct table *t, struct chunk *c, struct generation *to)

@@ -168,7 +168,8 @@ struct table {
     uint64_t slab_used, big_bytes, fresh_bytes;
     uint64_t slab_shown; /* by table_memory_coming(), from the last one's begin on */
     struct list_head garbage;
-    struct list_head limbo; /* chunks freed while pinned */
+    struct list_head limbo;             /* chunks freed while pinned */
+    uint64_t limbo_entered, limbo_left; /* chunks, ever */
     unsigned pins;
     struct list_head dying;
     struct ordered *ordered_dying;

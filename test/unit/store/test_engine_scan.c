@@ -4,6 +4,7 @@
 #include "store/engine_fixture.h"
 #include "store/engine_page.h"
 #include "store/engine_scan.h"
+#include "store/table_private.h"
 
 struct scanner {
     struct engine_scan scan;
@@ -67,6 +68,61 @@ static void test_scan_hot_over_cold(void **state)
         assert_false(s.scan.more);
         engine_scan_free(&s.scan);
     }
+    finish(&f);
+}
+
+static void put_long(struct fixture *f, const char *name, char letter)
+{
+    static char value[600000];
+    put_value(f, name, slice_make(memset(value, letter, sizeof(value)), sizeof(value)), 0);
+}
+
+static void test_scan_reads_long_values_again(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    for (char name[2] = "a"; name[0] <= 'h'; name[0]++) {
+        put_long(&f, name, name[0]);
+        flush(&f);
+    }
+    for (int reverse = 0; reverse < 2; reverse++) {
+        struct scanner s = scanner_of(&f);
+        s.scan.reverse = reverse;
+        s.scan.limit_rows = 6;
+        s.scan.limit_bytes = 4 << 20;
+        engine_scan(f.e, &s.scan);
+        turns_and_work(&f);
+        assert_string_equal(letters(&s), reverse ? "hgfedc" : "abcdef");
+        for (const struct engine_row *row = s.scan.rows; row < s.scan.rows + 6; row++)
+            assert_true(row->value.len == 600000 && row->value.data[599999] == row->key.data[0]);
+        engine_scan_free(&s.scan);
+    }
+    finish(&f);
+}
+
+static void test_overlapping_scans_release_memory(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    put(&f, "b", "cold");
+    flush(&f);
+    put(&f, "a", "hot");
+    struct scanner s[3] = {scanner_of(&f), scanner_of(&f), scanner_of(&f)};
+    engine_scan(f.e, &s[2].scan); /* builds the ordered index */
+    turns_and_work(&f);
+    for (int i = 0; i < 2; i++) {
+        put_long(&f, "a", (char)('0' + i));
+        engine_scan(f.e, &s[i].scan);
+    }
+    put_long(&f, "a", '2');
+    uint64_t bytes = f.e->table->big_bytes;
+    work_later_run(&f.later, 0);
+    work_later_finish(&f.later, 0);
+    assert_in_range(bytes - f.e->table->big_bytes, 600000, 2 * 600000 - 1);
+    turns_and_work(&f);
+    assert_int_equal(s[1].scan.rows[0].value.data[0], '1');
+    for (int i = 0; i < 3; i++)
+        engine_scan_free(&s[i].scan);
     finish(&f);
 }
 
@@ -340,7 +396,7 @@ static uint64_t scan_upkeep(struct fixture *f, uint32_t keyspace)
     return rows;
 }
 
-static uint64_t ordered_bytes(struct fixture *f)
+static uint64_t index_bytes(struct fixture *f)
 {
     struct table_stats stats;
     table_stats(f->e->table, &stats);
@@ -355,19 +411,19 @@ static void test_ordered_index_of_nodes(void **state)
     start(&f, false);
     engine_put(f.e, &node, &(struct record){0});
     assert_int_equal(scan_upkeep(&f, node.keyspace), 1);
-    uint64_t bytes = ordered_bytes(&f);
+    uint64_t bytes = index_bytes(&f);
     for (int i = 0; i < 5000; i++) {
         char name[16];
         snprintf(name, sizeof(name), "k%d", i);
         put(&f, name, "v");
     }
-    assert_int_equal(ordered_bytes(&f), bytes);
+    assert_int_equal(index_bytes(&f), bytes);
     assert_int_equal(scan_upkeep(&f, SPACE), 100);
-    assert_true(ordered_bytes(&f) > bytes);
+    assert_true(index_bytes(&f) > bytes);
     for (int i = 0; i < 3; i++, f.now_ms += 600)
         assert_int_equal(scan_upkeep(&f, node.keyspace), 1);
     assert_int_equal(scan_upkeep(&f, node.keyspace), 1);
-    assert_int_equal(ordered_bytes(&f), bytes);
+    assert_int_equal(index_bytes(&f), bytes);
     finish(&f);
 }
 
@@ -375,6 +431,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scan_hot_over_cold),
+        cmocka_unit_test(test_scan_reads_long_values_again),
+        cmocka_unit_test(test_overlapping_scans_release_memory),
         cmocka_unit_test(test_scan_cold_without_limit),
         cmocka_unit_test(test_scan_limits),
         cmocka_unit_test(test_scan_cancel),
