@@ -396,7 +396,7 @@ static uint64_t scan_upkeep(struct fixture *f, uint32_t keyspace)
     return rows;
 }
 
-static uint64_t index_bytes(struct fixture *f)
+static uint64_t ordered_index_bytes(struct fixture *f)
 {
     struct table_stats stats;
     table_stats(f->e->table, &stats);
@@ -411,19 +411,19 @@ static void test_ordered_index_of_nodes(void **state)
     start(&f, false);
     engine_put(f.e, &node, &(struct record){0});
     assert_int_equal(scan_upkeep(&f, node.keyspace), 1);
-    uint64_t bytes = index_bytes(&f);
+    uint64_t bytes = ordered_index_bytes(&f);
     for (int i = 0; i < 5000; i++) {
         char name[16];
         snprintf(name, sizeof(name), "k%d", i);
         put(&f, name, "v");
     }
-    assert_int_equal(index_bytes(&f), bytes);
+    assert_int_equal(ordered_index_bytes(&f), bytes);
     assert_int_equal(scan_upkeep(&f, SPACE), 100);
-    assert_true(index_bytes(&f) > bytes);
+    assert_true(ordered_index_bytes(&f) > bytes);
     for (int i = 0; i < 3; i++, f.now_ms += 600)
         assert_int_equal(scan_upkeep(&f, node.keyspace), 1);
     assert_int_equal(scan_upkeep(&f, node.keyspace), 1);
-    assert_int_equal(index_bytes(&f), bytes);
+    assert_int_equal(ordered_index_bytes(&f), bytes);
     finish(&f);
 }
 
