@@ -293,10 +293,12 @@ static struct sieve *make_room(struct engine *e, uint64_t bytes_max)
     struct sieve *reading = NULL;
     uint64_t bytes = 0;
     list_foreach (node, &e->sieves) {
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed sieve has left the list */
         struct sieve *s = sieve_of(node);
         bytes += s->memory_bytes;
         reading = s->running ? s : reading;
     }
+    /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed sieve has left the list */
     list_foreach_safe (node, spare, &e->sieves) {
         if (bytes < bytes_max || reading != NULL)
             break;

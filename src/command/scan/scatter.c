@@ -146,6 +146,7 @@ static void plan_round(struct scatter *s)
     if (s->step != SCATTER_THEIR_VALUES)
         return;
     s->strict = s->next_keys > 1;
+    CHECK(s->next_parts > 0);
     ask->limit_bytes = s->room_bytes / s->next_parts;
     if (ask->reverse) {
         ask->start = buffer_slice(&s->next_end);

@@ -75,6 +75,7 @@ static void put_long(struct fixture *f, const char *name, char letter)
 {
     static char value[600000];
     put_value(f, name, slice_make(memset(value, letter, sizeof(value)), sizeof(value)), 0);
+    table_step(f->e->table, ENGINE_STEP_ROWS);
 }
 
 static void test_scan_reads_long_values_again(void **state)
