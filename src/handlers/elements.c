@@ -211,8 +211,10 @@ static void reply_tree(struct call *c, const struct head *head)
 void elements_scan(struct call *c, enum head_type type)
 {
     OPEN_KEY_AUTO struct open_key k = {0};
-    struct scan_options options = {slice_str("*"), SCAN_COUNT_DEFAULT, type == TYPE_SET,
-                                   MATCH_STEPS, false};
+    struct scan_options options = {.pattern = slice_str("*"),
+                                   .count = SCAN_COUNT_DEFAULT,
+                                   .members_only = type == TYPE_SET,
+                                   .steps = MATCH_STEPS};
     struct collection_walk walk, counting;
     struct element element;
     uint64_t cursor, matches = 0;
