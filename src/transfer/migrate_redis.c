@@ -96,21 +96,19 @@ static void append_left(const struct scan_counts *counts, bool json, struct buff
     }
 }
 
-/* Databases that were not copied. */
+/* Databases that were not copied. JSON has only those whose keys the source has counted. */
 static size_t append_others(const struct migration *m, bool json, struct buffer *out)
 {
     size_t count = 0;
     for (size_t i = 0; !m->args->all && m->source && i < m->source->databases.count; i++) {
         const struct keyspaces_row *row = &m->source->databases.rows[i];
-        if (strcmp(row->name, m->database) == 0)
+        if (strcmp(row->name, m->database) == 0 || (json && row->keys == 0))
             continue;
         buffer_printf(out, json ? "%s\"%s\":" : "%s%s", count++ ? (json ? "," : ", ") : "",
                       row->name);
-        if (row->keys == 0) /* the source has not counted them */
-            buffer_append_str(out, json ? "null" : "");
-        else if (json)
+        if (json)
             buffer_printf(out, "%" PRIu64, row->keys);
-        else
+        else if (row->keys > 0)
             buffer_printf(out, " (%" PRIu64 " %s)", COUNTED(row->keys, "key", "keys"));
     }
     return count;
@@ -119,7 +117,8 @@ static size_t append_others(const struct migration *m, bool json, struct buffer 
 static void print_summary(const struct migration *m, bool complete)
 {
     double seconds = progress_seconds(&m->progress);
-    BUFFER_AUTO struct buffer text = {0};
+    BUFFER_AUTO struct buffer text = {0}, others = {0};
+    size_t other_count = append_others(m, false, &others);
     if (m->args->output == OUTPUT_JSON) {
         buffer_printf(&text,
                       "{\"complete\":%s,\"stored\":%" PRIu64 ",\"failed\":%" PRIu64
@@ -128,11 +127,11 @@ static void print_summary(const struct migration *m, bool complete)
                       seconds);
         append_left(&m->counts, true, &text);
         buffer_append_str(&text, "},\"other_databases\":{");
-        append_others(m, true, &text);
+        size_t counted = append_others(m, true, &text);
         buffer_printf(&text, "},\"pending_left_out\":%" PRIu64, sink_empty_replies(m->sink));
         if (m->source && m->source->slots_missing > 0)
             buffer_printf(&text, ",\"slots_missing\":%u", m->source->slots_missing);
-        if (m->others_hidden)
+        if (m->others_hidden || counted < other_count)
             buffer_append_str(&text, ",\"other_databases_hidden\":true");
         buffer_append_str(&text, "}\n");
     } else {
@@ -149,8 +148,7 @@ static void print_summary(const struct migration *m, bool complete)
             append_left(&m->counts, false, &text);
             buffer_append_u8(&text, '\n');
         }
-        BUFFER_AUTO struct buffer others = {0};
-        if (append_others(m, false, &others) > 0)
+        if (other_count > 0)
             buffer_printf(&text,
                           "not copied: database %.*s; --all takes every one, /NUMBER after the "
                           "address another one\n",

@@ -36,6 +36,10 @@ struct pages {
     bool with_tree;
     int64_t order, tree; /* from the previous page; -1: none */
 
+    /* Hashes only, if the user may not run HPEXPIRETIME: */
+    bool persistent;  /* the page was requested PERSISTENT, so its fields have no TTLs */
+    bool needs_times; /* the server has refused that */
+
     struct stream_id top; /* streams only: of the last row */
 
     /* Lists only: */
@@ -84,47 +88,31 @@ static uint64_t bytes_of(const struct resp_reply *reply)
 
 /* --- field TTLs, which HSCAN does not show --- */
 
-static bool counts_any(const struct resp_reply *info, const char *name)
-{
-    for (const char *at = (const char *)info->data; (at = strstr(at, name)) != NULL;)
-        if (*(at += strlen(name)) != '0')
-            return true;
-    return false;
-}
-
-/* Redis, Valkey and Torc each have their own field of INFO. */
+/* Redis, Valkey and Torc each have their own figure in INFO. Without one, nothing is learnt. */
 static int learn_field_ttls(struct scan_collections *s)
 {
+    static const char *const names[] = {
+        "subexpiry=", "keys_with_volatile_items=", "field_ttls_used:"};
     REPLY_AUTO struct resp_reply info = {0};
     const struct slice argv[] = {slice_str("INFO"), slice_str("keyspace"), slice_str("torc")};
     int st = call(s, ARRAY_SIZE(argv), argv, &info);
-    bool some = info.type == RESP_REPLY_ERROR || info.data == NULL ||
-                counts_any(&info, "subexpiry=") || counts_any(&info, "keys_with_volatile_items=") ||
-                counts_any(&info, "field_ttls_used:");
-    s->field_ttls = some ? FIELD_TTLS_SOME : FIELD_TTLS_NONE;
+    for (size_t i = 0; info.data != NULL && i < ARRAY_SIZE(names); i++) {
+        const char *at = (const char *)info.data;
+        while (s->field_ttls != FIELD_TTLS_SOME && (at = strstr(at, names[i])) != NULL) {
+            at += strlen(names[i]);
+            s->field_ttls = *at == '0' ? FIELD_TTLS_NONE : FIELD_TTLS_SOME;
+        }
+    }
     return st;
 }
 
-/* For a user that may not run HPEXPIRETIME. Torc tells it whether a hash has any field TTL. */
-static bool is_persistent(struct scan_collections *s, struct slice key)
-{
-    REPLY_AUTO struct resp_reply page = {0};
-    const struct slice argv[] = {slice_str("HSCAN"),     key,
-                                 slice_str("0"),         slice_str("COUNT"),
-                                 slice_str("1"),         slice_str("NOVALUES"),
-                                 slice_str("PERSISTENT")};
-    return call(s, ARRAY_SIZE(argv), argv, &page) >= 0 &&
-           (page.type != RESP_REPLY_ERROR || is_gone(&page));
-}
-
-/* Gets the expiry of each field of a page. *times stays empty if the server has no field TTLs. */
+/* Gets the expiry of each field of a page. *times stays empty if there are no field TTLs. If it is
+ * NOPERM, the page must be requested again. */
 static int read_expiries(struct scan_collections *s, const struct pages *p,
                          const struct resp_reply *pairs, struct resp_reply *times)
 {
-    bool first = s->field_ttls == FIELD_TTLS_UNKNOWN;
-    int st = first ? learn_field_ttls(s) : 0;
-    if (st < 0 || s->field_ttls == FIELD_TTLS_NONE ||
-        (s->field_ttls == FIELD_TTLS_DENIED && is_persistent(s, p->key)))
+    int st = s->field_ttls == FIELD_TTLS_UNKNOWN ? learn_field_ttls(s) : 0;
+    if (st < 0 || s->field_ttls == FIELD_TTLS_NONE || p->persistent)
         return st;
     size_t count = pairs->count / 2;
     char number[NUMBER_TEXT_MAX];
@@ -136,15 +124,16 @@ static int read_expiries(struct scan_collections *s, const struct pages *p,
     for (size_t i = 0; i < count; i++)
         argv[4 + i] = resp_reply_text(&pairs->items[2 * i]);
     st = call(s, 4 + count, argv, times);
-    if (st < 0 || is_gone(times) || times->count == count)
+    if (st < 0)
         return st;
-    if (client_error_is(times, "NOPERM") && is_persistent(s, p->key)) {
+    if (is_gone(times) || times->count == count)
+        s->field_ttls = FIELD_TTLS_SOME;
+    else if (client_error_is(times, "NOPERM") && !p->needs_times)
         s->field_ttls = FIELD_TTLS_DENIED;
-        return 0;
-    }
-    if (!first || !client_error_is(times, "ERR"))
+    else if (client_error_is(times, "ERR") && s->field_ttls == FIELD_TTLS_UNKNOWN)
+        s->field_ttls = FIELD_TTLS_NONE; /* the server lacks the command */
+    else
         return scan_unexpected(s->from, "HPEXPIRETIME", times, s->maker.failure);
-    s->field_ttls = FIELD_TTLS_NONE; /* the server lacks the command */
     return 0;
 }
 
@@ -238,10 +227,16 @@ static void ask_page(struct scan_collections *s, struct pages *p)
         connection_queue(connection, 6,
                          (struct slice[]){command, p->key, p->group, cursor, end, count});
     } else {
+        struct slice argv[7] = {command, p->key, cursor, word, count};
+        size_t argc = 5;
+        p->persistent =
+            p->kind == PART_HASH && s->field_ttls == FIELD_TTLS_DENIED && !p->needs_times;
         p->with_tree = s->from->is_torc && !s->lacks_withtree;
-        connection_queue(
-            connection, p->with_tree ? 6 : 5,
-            (struct slice[]){command, p->key, cursor, word, count, slice_str("WITHTREE")});
+        if (p->persistent)
+            argv[argc++] = slice_str("PERSISTENT");
+        if (p->with_tree)
+            argv[argc++] = slice_str("WITHTREE");
+        connection_queue(connection, argc, argv);
     }
 }
 
@@ -274,6 +269,21 @@ static bool add_stream_row(struct part_maker *m, struct pages *p, const struct r
     return true;
 }
 
+/* After an ERR. Returns false if there is no simpler request for the page. */
+static bool ask_for_less(struct scan_collections *s, struct pages *p,
+                         const struct resp_reply *error)
+{
+    if (p->with_tree && client_error_is(error, "ERR syntax"))
+        s->lacks_withtree = true;
+    else if (p->count > 1) /* the reply may have been too long */
+        p->count = 1;
+    else if (p->persistent)
+        p->needs_times = true;
+    else
+        return false;
+    return true;
+}
+
 static int take_page(struct scan_collections *s, struct pages *p, const struct resp_reply *reply)
 {
     struct part_maker *m = &s->maker;
@@ -283,17 +293,15 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
     const struct resp_reply *rows = scans && reply->count >= 2 ? &reply->items[1] : reply;
     if ((p->lost = is_gone(reply)))
         return 0;
-    if (p->with_tree && client_error_is(reply, "ERR syntax")) {
-        s->lacks_withtree = true;
+    if (client_error_is(reply, "ERR") && ask_for_less(s, p, reply))
         return 0;
-    }
-    if (client_error_is(reply, "ERR") && p->count > 1) { /* the reply may have been too long */
-        p->count = 1;
-        return 0;
-    }
     if (rows->type != RESP_REPLY_ARRAY || rows->count % width != 0 ||
         (scans && (rows == reply || reply->items[0].len == 0)))
         return scan_unexpected(s->from, page_commands[p->kind], reply, m->failure);
+    REPLY_AUTO struct resp_reply times = {0};
+    int st = p->kind == PART_HASH && rows->count > 0 ? read_expiries(s, p, rows, &times) : 0;
+    if (st < 0 || client_error_is(&times, "NOPERM"))
+        return st;
     if (scans)
         check_tree(s, p, reply);
     if (p->lost)
@@ -304,8 +312,6 @@ static int take_page(struct scan_collections *s, struct pages *p, const struct r
     p->done = scans ? strcmp(p->cursor, "0") == 0 : rows->count < overlap_of(p) + p->count;
     if (p->kind == PART_LIST)
         check_overlap(p, rows);
-    REPLY_AUTO struct resp_reply times = {0};
-    int st = p->kind == PART_HASH && rows->count > 0 ? read_expiries(s, p, rows, &times) : 0;
     for (size_t i = overlap_of(p); st == 0 && i < rows->count; i += width, p->rows++) {
         int64_t ms = times.count > 0 ? times.items[i / width].integer : -1;
         if (ms == -2 || is_gone(&times)) { /* the field has expired or was deleted meanwhile */

@@ -137,13 +137,15 @@ static const char expire_fields_script[] =
     "end";
 
 /* XREADGROUP is replicated as an XCLAIM for each entry, and Redis 7.0 sends nothing that advances
- * the group's entries-read. So a claim that moves the group reads the entry first. */
+ * the group's entries-read. So a claim that moves the group reads the entry first, if the user has
+ * the rights. */
 static const char deliver_script[] =
-    "for _, g in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do "
-    "  if g[2] == ARGV[1] and g[8] ~= ARGV[4] then "
-    "    redis.call('XREADGROUP', 'GROUP', g[2], ARGV[2], 'COUNT', 1, 'NOACK', "
-    "               'STREAMS', KEYS[1], '>') "
-    "  end "
+    "local read = {'XREADGROUP', 'GROUP', ARGV[1], ARGV[2], 'COUNT', '1', 'NOACK', "
+    "              'STREAMS', KEYS[1], '>'} "
+    "local may = redis.acl_check_cmd('XINFO', 'GROUPS', KEYS[1]) and "
+    "            redis.acl_check_cmd(unpack(read)) "
+    "for _, g in ipairs(may and redis.call('XINFO', 'GROUPS', KEYS[1]) or {}) do "
+    "  if g[2] == ARGV[1] and g[8] ~= ARGV[4] then redis.call(unpack(read)) end "
     "end "
     "redis.call('XCLAIM', KEYS[1], unpack(ARGV))";
 
