@@ -138,10 +138,13 @@ static void touch_name(struct front *f, struct slice name)
 
 void watch_touch(struct call *c, const struct key *key)
 {
+    struct front *owner = owner_front(c, key);
+    if (owner->watched == NULL || map_count(owner->watched) == 0)
+        return; /* every write comes here while a client uses CLIENT TRACKING */
     BUFFER_AUTO struct buffer name = {0};
     for (unsigned db = 0; db < NODE_SPACES; db++)
         if (node_keyspace(c->node, db) == key->keyspace)
-            touch_name(owner_front(c, key), name_make(&name, db, key->bytes));
+            touch_name(owner, name_make(&name, db, key->bytes));
 }
 
 /* Whether the key lives, or that can't be told at once. */
