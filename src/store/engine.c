@@ -142,6 +142,8 @@ static int get_cold(struct engine *e, const struct key *key)
     if (key->header_only)
         engine_cut_to_header(&record);
     engine_fill(e, key, &record);
+    if (e->value.cap > ENGINE_SCRATCH_BYTES)
+        buffer_free(&e->value);
     return 0;
 }
 

@@ -342,6 +342,7 @@ void table_frozen_release(struct table *t, struct table_frozen *f)
 void table_pin(struct table *t)
 {
     t->pins++;
+    t->pin_serial = t->chunk_serial;
 }
 
 void table_unpin(struct table *t)

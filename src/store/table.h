@@ -141,8 +141,8 @@ void table_shrink(struct table *t);
  * another thread spares the owner the wait for it. */
 void *table_memory_coming(struct table *t, size_t *ret_bytes);
 
-/* While pinned, memory of records isn't reused or freed and nothing is overwritten in place: slices
- * found keep their bytes. Costs memory while it lasts. */
+/* The records that are unflushed now keep their bytes until the pin ends: their memory is not
+ * reused or freed, and nothing is overwritten in place. Cached and later records cost no memory. */
 void table_pin(struct table *t);
 void table_unpin(struct table *t);
 /* The block of the key's record, if it has one and `value` lies in it; else NULL. With a reference

@@ -188,6 +188,7 @@ static struct chunk *chunk_new(struct table *t, struct generation *g, enum queue
                   ? (uint32_t)big_bytes
                   : (uint32_t)(chunk_base(c) + CHUNK_BYTES - (uintptr_t)c->first) & ~(ROW_UNIT - 1);
     c->serial = t->chunk_serial++;
+    c->only_cached = g == &t->small || g == &t->main;
     list_node_init(&c->garbage);
     list_node_init(&c->queue_link);
     queue_enter(t, c, queue);
@@ -271,8 +272,9 @@ void chunk_free(struct table *t, struct chunk *c)
     if (t->expire_number == moved->number)
         t->expire_offset = 0;
     moved->number = c->number;
-    t->limbo_entered += t->pins > 0;
-    if (t->pins > 0)
+    bool pinned = t->pins > 0 && c->serial < t->pin_serial && !c->only_cached;
+    t->limbo_entered += pinned;
+    if (pinned)
         list_push_back(&t->limbo, &c->link);
     else
         chunk_recycle(t, c);

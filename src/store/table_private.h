@@ -42,6 +42,7 @@ struct chunk {
     uint32_t number;    /* in table.chunks */
     uint64_t expire_ms; /* no need to look for expired rows before */
     bool big;
+    bool only_cached;            /* it has never had an unflushed row */
     uint8_t queue;               /* enum queue */
     uint64_t serial;             /* later chunks have higher ones */
     struct list_node queue_link; /* in table.queues */
@@ -171,6 +172,7 @@ struct table {
     struct list_head limbo;             /* chunks freed while pinned */
     uint64_t limbo_entered, limbo_left; /* chunks, ever */
     unsigned pins;
+    uint64_t pin_serial; /* chunk_serial at the latest pin */
     struct list_head dying;
     struct ordered *ordered_dying;
     bool ordered_wanted;

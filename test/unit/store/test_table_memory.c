@@ -12,6 +12,7 @@
 #include "base/prng.h"
 #include "base/status.h"
 #include "store/table.h"
+#include "store/table_private.h"
 
 #define HASH_SEED 5
 #define KEY_TEXT  32
@@ -199,9 +200,9 @@ static void test_pin_keeps_bytes(void **state)
     assert_true(slice_equal(found.value, first.value));
     assert_int_equal(table_find(t, &key, &other), ST_OK);
     assert_true(slice_equal(other.value, second.value));
-    uint64_t pinned = stats_of(t).spare_bytes;
+    assert_int_equal(t->limbo_entered - t->limbo_left, 1); /* later chunks were reused */
     table_unpin(t);
-    assert_true(stats_of(t).spare_bytes > pinned);
+    assert_true(list_empty(&t->limbo));
     table_put(t, &key, &first, &before);
     assert_int_equal(table_find(t, &key, &other), ST_OK);
     assert_true(slice_equal(other.value, first.value));
