@@ -367,13 +367,22 @@ int tier_rocks_level0_files(struct tier *t, unsigned files)
     struct tier_rocks *r = rocks_of(t);
     char text[24];
     files = files != 0 ? files : level0_files_for_reads(r);
+    files = atomic_load(&r->long_rows.waiters) > 0 ? 1 : files;
     if (atomic_load(&r->level0_files) == files)
         return 0;
+    if (atomic_exchange(&r->level0_setting, true))
+        return ST_AGAIN;
     snprintf(text, sizeof(text), "%u", files);
     int st = rocks_set_option(r, "level0_file_num_compaction_trigger", text);
     if (st == 0)
         atomic_store(&r->level0_files, files);
+    atomic_store(&r->level0_setting, false);
     return st;
+}
+
+void tier_rocks_long_rows_max(struct tier *t, uint64_t bytes)
+{
+    atomic_store(&rocks_of(t)->long_rows.bytes_max, bytes);
 }
 
 /* A compaction that found no room may find that it needs less when something was deleted since. */

@@ -51,6 +51,9 @@ int tier_rocks_files_max(struct tier *t, unsigned files);
 /* Sets how many level-0 files trigger a compaction; with 0 it follows the share of reads, so
  * call it regularly. Fewer files use less space and speed up reads, but cause more writes. */
 int tier_rocks_level0_files(struct tier *t, unsigned files);
+/* A compaction holds one row of each file at level 0. That level is compacted early, and ingests
+ * wait, so that these rows stay within `bytes`. */
+void tier_rocks_long_rows_max(struct tier *t, uint64_t bytes);
 /* Compacts the files above the last level one level down, in the background. Repeat until none is
  * left to free all deleted or overwritten data. now_ms must be monotonic. Compactions that run out
  * of space are retried for some seconds. They then pause for a minute, or until

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "rocks/rocks_room.h"
+#include "rocks/tier_rocks.h"
 #include "rocks/tier_rocks_private.h"
 #include "store/pace.h"
 #include "store/record.h"
@@ -21,6 +22,8 @@
 #define BULK_FILE_BYTES     (256u << 20) /* fewer files at level 0 for a big flush */
 #define ROOM_LOOK_BYTES     (1u << 20) /* the disk's room is looked at each time so much is written */
 #define LEVEL0_WAIT_STEP_MS 20
+#define LONG_ROWS_WAIT_MS   10000
+#define COMPACT_BEGIN_MS    500
 #define KEEP_WAIT_STEP_MS   1
 
 struct rocks_bulk { /* struct tier_bulk */
@@ -30,6 +33,7 @@ struct rocks_bulk { /* struct tier_bulk */
     size_t files_count, files_cap;
     uint64_t looked_bytes; /* of the file being written, when the disk's room was last looked at */
     uint64_t row_bytes, file_bytes; /* of the bulk, before and after compression */
+    uint64_t longest_bytes;         /* of its values */
     bool expires;                   /* some of its rows do */
 };
 
@@ -97,6 +101,7 @@ int rocks_bulk_add(struct tier_bulk *bulk, struct slice row, struct slice value)
     }
     pace_row(row.len + value.len);
     b->row_bytes += row.len + value.len;
+    b->longest_bytes = value.len > b->longest_bytes ? value.len : b->longest_bytes;
     b->expires |= value.len > 0 && (value.data[0] & RECORD_EXPIRES);
     char *error = NULL;
     rocksdb_sstfilewriter_put(b->writer, (const char *)row.data, row.len, (const char *)value.data,
@@ -136,10 +141,43 @@ static void level0_wait(const struct rocks_bulk *b)
         nanosleep(&step, NULL);
 }
 
+/* The files at level 0 are taken to be those of the latest ingests. */
+static bool long_rows_fit(const struct rocks_bulk *b)
+{
+    struct tier_rocks *r = b->rocks;
+    uint64_t files = rocks_level0_files(r), last = atomic_load(&r->long_rows.ingests);
+    uint64_t bytes = b->longest_bytes, most = atomic_load(&r->long_rows.bytes_max);
+    for (uint64_t i = 0; i < files && i < LONG_ROWS_INGESTS; i++)
+        bytes += atomic_load(&r->long_rows.bytes[(last - i) % LONG_ROWS_INGESTS]);
+    return most == 0 || files == 0 || bytes <= most || b->longest_bytes < most / LONG_ROWS_INGESTS;
+}
+
+/* Has level 0 compacted before it gets too many long rows. The wait ends if no compaction runs, as
+ * on a full disk or during a repair. */
+static void long_rows_wait(const struct rocks_bulk *b)
+{
+    const struct timespec step = {.tv_nsec = LEVEL0_WAIT_STEP_MS * 1000000L};
+    struct tier_rocks *r = b->rocks;
+    if (long_rows_fit(b) || atomic_load(&r->compact_later))
+        return;
+    atomic_fetch_add(&r->long_rows.waiters, 1);
+    for (unsigned ms = 0, idle_ms = 0;
+         ms < LONG_ROWS_WAIT_MS && idle_ms < COMPACT_BEGIN_MS && !long_rows_fit(b);
+         ms += LEVEL0_WAIT_STEP_MS) {
+        tier_rocks_level0_files(&r->base, 1); /* what fails is tried again */
+        nanosleep(&step, NULL);
+        idle_ms = rocks_room_compacts(r->db) ? 0 : idle_ms + LEVEL0_WAIT_STEP_MS;
+    }
+    atomic_fetch_sub(&r->long_rows.waiters, 1);
+}
+
 static int bulk_ingest(struct rocks_bulk *b)
 {
     struct tier_rocks *r = b->rocks;
     level0_wait(b);
+    long_rows_wait(b);
+    uint64_t number = atomic_fetch_add(&r->long_rows.ingests, 1) + 1;
+    atomic_store(&r->long_rows.bytes[number % LONG_ROWS_INGESTS], b->longest_bytes);
     int st = rocks_ingest(r, (const char *const *)b->files, b->files_count);
     atomic_store(&r->changed, true);
     atomic_store(&r->gets, 0);

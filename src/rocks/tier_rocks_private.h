@@ -19,6 +19,7 @@
 #include "store/tier.h"
 
 #define LEVEL0_COMPACT_FILES 8
+#define LONG_ROWS_INGESTS    128
 #define EXPIRING_NAME        "rows expire" /* a meta row: some ever did */
 
 static const uint8_t ROCKS_META_PREFIX[2] = {0xff, 0xff};
@@ -75,6 +76,13 @@ struct tier_rocks {
     _Atomic uint64_t keep_free_bytes;
     _Atomic uint64_t next_file;
     _Atomic unsigned level0_files;
+    atomic_bool level0_setting;     /* a thread is changing that */
+    struct {                        /* see long_rows_wait() in tier_rocks_bulk.c */
+        _Atomic uint64_t bytes_max; /* 0: no limit */
+        _Atomic uint64_t ingests;
+        _Atomic uint64_t bytes[LONG_ROWS_INGESTS]; /* the longest row of each recent one; a ring */
+        atomic_uint waiters;
+    } long_rows;
     _Atomic uint64_t gets; /* since the last ingest */
     _Atomic bool compact_later;
     _Atomic bool changed;         /* since the last reclaim */

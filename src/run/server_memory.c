@@ -10,6 +10,7 @@
 #include "run/server_private.h"
 
 #define LOAD_PART        16 /* of the machine: what a turn of all shards may load beyond the cache */
+#define LONG_ROWS_PART   8  /* of the machine: the input rows of a compaction */
 #define UNUSED_HEAP_PART 32 /* trim the heap once this part of the memory is unused */
 /* config_sizes() reserves this much for peer links and replication, which a standalone node lacks.
  * If the node joins a cluster, shard_memory_lend() takes it back. */
@@ -62,8 +63,11 @@ static void apply(struct server *server, const struct settings *s)
         else
             shard_memory_configure(t, s, sizes.table_bytes + sizes.cache_bytes);
     }
-    if (server->durable)
-        tier_rocks_cache_bytes(server->dir.tier, sizes.block_cache_bytes);
+    if (!server->durable)
+        return;
+    tier_rocks_cache_bytes(server->dir.tier, sizes.block_cache_bytes);
+    tier_rocks_long_rows_max(server->dir.tier,
+                             server->shared.node->large.machine_bytes / LONG_ROWS_PART);
 }
 
 void server_memory_start(struct server *server)
