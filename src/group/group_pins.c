@@ -361,12 +361,19 @@ static bool any_absent(const struct group *g)
     return false;
 }
 
+/* A damaged follower keeps its flushed entries, as the only whole copy may lack them. It applies
+ * nothing meanwhile, so none are added. */
+static bool keeps_for_donor(const struct group *g)
+{
+    return !g->leads && group_repair_pauses(g);
+}
+
 uint64_t group_pins_look(struct group *g)
 {
     const struct raft_config *config = raft_config(g->raft);
     uint64_t flushed = group_engine_partition(g)->flushed_index, wanted = flushed;
-    if (!g->leads && group_repair_pauses(g))
-        wanted = g->log.state.base_index; /* its donor may need them; none are added */
+    if (keeps_for_donor(g))
+        wanted = g->log.state.base_index;
     else if (!g->leads && flushed > g->log.state.base_index &&
              (raft_leader(g->raft) == 0 || any_absent(g)))
         wanted = keep_floor(g, flushed);
@@ -406,7 +413,8 @@ uint64_t group_pins_held(const struct group *g)
     const struct group_pins *ps = node_disk_short(node) ? NULL : pins_of(g);
     bool room =
         __atomic_load_n(&node->log_kept, __ATOMIC_RELAXED) < 2 * g->of->options.log_pool_bytes;
-    uint64_t held = UINT64_MAX;
+    uint64_t held =
+        keeps_for_donor(g) && !node_disk_short(node) ? g->log.state.base_index : UINT64_MAX;
     for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++) {
         const struct group_pin *pin = &ps->list[i];
         held = pin->holds && (pin->copy.moves || room) ? least(held, pin->from) : held;
