@@ -7,6 +7,8 @@
 #include "node/config.h"
 #include "replica/siblings.h"
 
+#define LINK_PART 32 /* of the machine */
+
 /* A pending read of a row from disk. */
 struct fetch {
     struct cold_rows rows;
@@ -305,11 +307,20 @@ static uint64_t on_node(void *ctx, uint64_t replica)
     return quorum_node_of(ctx, replica);
 }
 
+/* Records are sent again until they are answered, so their copies would pile up on a slow link. */
+static bool overfills_link(const struct shard *s, uint64_t node, const struct raft_message *m)
+{
+    if (likely(groups_payload_bytes(m) <= BUDGET_SMALL_BYTES))
+        return false;
+    uint64_t most = metrics_read(&s->node->large.machine_bytes) / LINK_PART;
+    return most != 0 && env_backlog(s->env, node).bytes > most;
+}
+
 static void on_send(void *ctx, const struct raft_message *message)
 {
     struct quorum *q = ctx;
     uint64_t node = quorum_node_of(q, message->to);
-    if (node != 0)
+    if (node != 0 && !overfills_link(quorum_shard(q), node, message))
         groups_send(q->of, node, message);
 }
 

@@ -549,4 +549,10 @@ static inline void replica_deliver(struct replica *r)
         opens_ended(r);
         looks_ended(r); /* may end writes that waited for a read */
     } while (!list_empty(&r->ended));
+    /* A node has hundreds of replicas, so none keeps a buffer for its longest record. */
+    const size_t kept_bytes_max = 16u << 10;
+    if (r->out.cap > kept_bytes_max)
+        buffer_free(&r->out);
+    if (r->scratch.cap > kept_bytes_max)
+        buffer_free(&r->scratch);
 }
