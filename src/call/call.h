@@ -98,9 +98,10 @@ struct call {
     unsigned errors;         /* error replies */
     uint64_t gate;           /* the shard's turn the reply has to wait for; 0: none */
     uint64_t shards_wanted;  /* ST_AGAIN: run again with these held, too; a bit each */
-    bool found_more; /* ST_COLD, ST_AGAIN: of a row or shard that was not asked for before */
-    bool suspended;  /* the reply comes later */
-    bool parked;     /* the handler has parked the session: run again when it is woken */
+    bool found_more;      /* ST_COLD, ST_AGAIN: of a row or shard that was not asked for before */
+    bool suspended;       /* the reply comes later */
+    bool parked;          /* the handler has parked the session: run again when it is woken */
+    bool short_of_memory; /* CMD_NODES: a reply above budget_reply_bytes() ends as ST_LIMIT */
     bool in_exec, in_script;
     bool looks; /* its place's read() is for later: no hit or miss */
 };

@@ -295,7 +295,10 @@ static bool reply_is_too_long(const struct run *run)
     bool left_out =
         c->reply->exceeded && c->in_exec && c->place != NULL && !c->place->counts_errors;
     uint64_t bytes = c->reply->written - run->reply_start;
-    return left_out || (unlikely(bytes >> 20 != 0) && bytes > call_reply_bytes_max(c));
+    if (left_out || likely(bytes >> 20 == 0))
+        return left_out;
+    return bytes > call_reply_bytes_max(c) ||
+           (c->short_of_memory && bytes > budget_reply_bytes(&c->node->large.budget));
 }
 
 static int exceed(struct run *run, enum refusal_kind limit)
@@ -772,11 +775,13 @@ static void run_handler(struct call *c)
     notices_cut(c->notices, noted);
     if (run.limit == REFUSAL_TIME) /* overrides ST_COLD, or reruns might never end */
         run.rows.status = ST_LIMIT;
-    if (run.rows.status != ST_COLD && c->status == 0) {
+    bool waits =
+        c->short_of_memory && run.rows.status == ST_LIMIT && run.limit == REFUSAL_REPLY_BYTES;
+    if (run.rows.status != ST_COLD && c->status == 0 && !waits) {
         reply_failure(c, &run);
         return;
     }
-    c->status = run.lacks_shards ? ST_AGAIN : ST_COLD;
+    c->status = waits ? ST_LIMIT : run.lacks_shards ? ST_AGAIN : ST_COLD;
     call_counts_undo(c, counts);
 }
 

@@ -17,7 +17,6 @@
 #define COPIES_CLAIMED 3 /* of rows: collected, sent or merged, and in the reply */
 #define LAPSE_US       1000000
 #define DRAIN_US       3000000
-#define LONGEST_PART   8 /* of the budget; near the ceiling, a longer reply needs the overdraft */
 #define FETCHED_PART   4 /* of the machine; see session_budget_awaits_cache() */
 #define REQUEST_PART   4 /* of the machine; a longer request and its copies can never fit */
 
@@ -363,11 +362,6 @@ static void read_within(struct call *c, uint64_t most)
     c->status = ST_LIMIT;
 }
 
-static uint64_t admitted_bytes_max(const struct call *c)
-{
-    return budget_limit(&c->node->large.budget) / LONGEST_PART;
-}
-
 static void read_if_short(struct call *c)
 {
     read_within(c, c->node->large.budget.small_bytes);
@@ -375,13 +369,25 @@ static void read_if_short(struct call *c)
 
 static void read_admitted(struct call *c)
 {
-    read_within(c, admitted_bytes_max(c));
+    read_within(c, budget_reply_bytes(&c->node->large.budget));
 }
 
 /* Returns false if the read is dropped, with its events. */
 static bool try_read(struct call *c, void (*read)(struct call *c))
 {
     c->notices != NULL ? notices_run(c, read) : read(c);
+    if (c->status != ST_LIMIT)
+        return true;
+    c->status = 0;
+    return false;
+}
+
+/* Only a write of collections can be dropped: it has its reply before it changes anything. */
+static bool try_write(struct call *c, bool roomy)
+{
+    c->short_of_memory = !roomy && (c->command->flags & CMD_NODES);
+    dispatch_call(c);
+    c->short_of_memory = false;
     if (c->status != ST_LIMIT)
         return true;
     c->status = 0;
@@ -396,13 +402,17 @@ uint64_t session_budget_call(struct call *c, bool admitted, bool overdraws)
     uint64_t start = c->reply->written;
     bool reads = (c->command->flags & (CMD_READONLY | CMD_SCRIPT)) == CMD_READONLY ||
                  (PLANTED(budget_write_runs_twice) && (c->command->flags & CMD_WRITE));
-    bool any_fits = overdraws || (admitted && large_is_below_ceiling(large, budget_limit(b)));
-    bool is_long = stats->reply_bytes > (admitted ? admitted_bytes_max(c) : b->small_bytes);
-    if (any_fits || (!reads && !is_long) ||
-        (c->key_count == 0 && c->command->does != DO_exec && !(c->command->flags & CMD_SCRIPT)))
+    bool roomy = large_is_below_ceiling(large, budget_limit(b) + budget_reply_bytes(b));
+    bool is_long = stats->reply_bytes > (admitted ? budget_reply_bytes(b) : b->small_bytes);
+    if (overdraws || (admitted && roomy) ||
+        (c->key_count == 0 && c->command->does != DO_exec && !(c->command->flags & CMD_SCRIPT))) {
         dispatch_call(c);
-    else if (!reads || !try_read(c, admitted ? read_admitted : read_if_short))
+    } else if (!reads && !is_long) {
+        if (!try_write(c, roomy))
+            return budget_limit(b);
+    } else if (!reads || !try_read(c, admitted ? read_admitted : read_if_short)) {
         return admitted ? budget_limit(b) : is_long ? stats->reply_bytes : b->small_bytes + 1;
+    }
     if (c->status == 0)
         command_stats_replied(stats, c->reply->written - start);
     return 0;

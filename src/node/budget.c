@@ -2,6 +2,7 @@
 
 #define MEMORY_PART     4
 #define TIGHT_PART      4
+#define REPLY_PART      8
 #define SHARE_PART      32 /* of what is free */
 #define SHARE_BYTES_MAX (16u << 20)
 
@@ -64,6 +65,11 @@ bool budget_is_promised(const struct budget *b)
 bool budget_fills_quarter(const struct budget *b, enum budget_use use)
 {
     return load(&b->bytes[use]) > load(&b->tight_bytes);
+}
+
+uint64_t budget_reply_bytes(const struct budget *b)
+{
+    return budget_limit(b) / REPLY_PART;
 }
 
 uint64_t budget_share(const struct budget *b)

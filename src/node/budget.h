@@ -67,5 +67,7 @@ bool budget_fills_quarter(const struct budget *b, enum budget_use use);
 uint64_t budget_limit(const struct budget *b);
 uint64_t budget_used(const struct budget *b);   /* held, served and loaded */
 uint64_t budget_memory(const struct budget *b); /* held, served and unread: the cache yields it */
+/* Near the ceiling (node/large.h), a longer reply needs the overdraft. */
+uint64_t budget_reply_bytes(const struct budget *b);
 /* The results with which a batch goes back to its sender: less as the budget fills. */
 uint64_t budget_share(const struct budget *b);

@@ -447,6 +447,7 @@ enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay 
     y->gather.full = true;
     if (may_spread && !peeks && relay_is_contended(s, c)) {
         relay_spread_add(y, buffer_slice(bytes), c->caller);
+        txn_expect_less(s->front); /* it takes no memory here */
         return relay_gathered(y, c);
     }
     y->txn = txn_create(s->front, bytes);

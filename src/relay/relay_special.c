@@ -131,8 +131,6 @@ enum verdict relay_exec(struct session *s, struct call *c)
     const struct machine_spaces *spaces = &s->front->reach->spaces;
     if (s->multi == NULL)
         return VERDICT_RUN; /* refused */
-    if (session_budget_delays(s, s->front->reach->txn_bytes))
-        return VERDICT_PARKED;
     enum verdict admitted = relay_functions_admit(s, c);
     if (admitted != VERDICT_RUN)
         return admitted;
@@ -155,6 +153,8 @@ enum verdict relay_exec(struct session *s, struct call *c)
     case MULTI_GROUPS:
         break;
     }
+    if (place == MULTI_GROUPS && session_budget_delays(s, s->front->reach->txn_bytes))
+        return VERDICT_PARKED;
     if (!relay_may_ask(s, c) || !relay_members_know(s, c)) {
         multi_discard(s);
         return VERDICT_DONE;

@@ -787,7 +787,7 @@ void serve_stop(struct serve_item *i)
     serve_wait_stop(i);
     bool waits = i->state == ITEM_BLOCKED;
     bool weighs = i->request.write && (i->state == ITEM_FETCHES || i->state == ITEM_TICKS) &&
-                  !serve_is_quorum(i);
+                  i->quorum == NULL;
     if (serve_in_lane(i)) {
         waits = i->state != ITEM_RUNS && i->state != ITEM_SHARES;
         list_remove(&i->lane.link);

@@ -701,7 +701,8 @@ static bool waits_for_memory(struct serve_item *i, const struct machine_quorum *
     if (command->write && !machine_quorum_builds(command) &&
         !(command->command->flags & CMD_SIBLINGS))
         return false;
-    bool wary = budget_is_tight(budget) || !engine_reads_ahead(e);
+    bool long_rows = budget_fills_quarter(budget, BUDGET_LOADED) || !engine_reads_ahead(e);
+    bool wary = long_rows || budget_is_tight(budget);
     if (wary && command->key_count == 1 && i->rounds < UNREAD_ROUNDS) {
         i->rows.done = on_rows;
         if (cold_rows_ask(&i->rows, e, &command->keys[0].key)) {
@@ -711,7 +712,7 @@ static bool waits_for_memory(struct serve_item *i, const struct machine_quorum *
         }
     }
     for (unsigned n = 0; n < command->key_count && bytes < wave_bytes(i); n++)
-        bytes += record_bytes(i, &command->keys[n].key, wary ? COLD_BYTES : 0);
+        bytes += record_bytes(i, &command->keys[n].key, long_rows ? COLD_BYTES : 0);
     i->is_long |= bytes > budget->small_bytes;
     *ret_bytes = RECORD_COPIES * bytes;
     return i->is_long && serve_lacks_room(i);

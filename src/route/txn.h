@@ -89,6 +89,7 @@ void txn_free_all(struct reach *r);
 uint64_t txn_part_bytes_max(const struct front *f);
 /* The memory to reserve for a transaction's rows before it begins. */
 uint64_t txn_expected_bytes(const struct front *f);
+void txn_expect_less(struct front *f); /* lets that estimate fade, as each small transaction does */
 const char *txn_part_limit_name(const struct front *f); /* for errors */
 /* Whether this shard is still at it, as its coordinator. */
 bool txn_coordinated(const struct reach *r, const struct machine_txn *id);

@@ -23,6 +23,11 @@ uint64_t txn_expected_bytes(const struct front *f)
     return f->reach->txn_bytes > EXPECTED_BYTES_MIN ? f->reach->txn_bytes : EXPECTED_BYTES_MIN;
 }
 
+void txn_expect_less(struct front *f)
+{
+    f->reach->txn_bytes -= f->reach->txn_bytes / FADE_PART;
+}
+
 static bool follows_holder(const struct txn *t)
 {
     list_foreach (node, &t->front->reach->txns) {
@@ -62,7 +67,7 @@ bool txn_room_take(struct txn *t)
 void txn_room_end(struct txn *t)
 {
     struct reach *r = t->front->reach;
-    uint64_t faded = r->txn_bytes - r->txn_bytes / FADE_PART;
-    r->txn_bytes = t->wanted_bytes > faded ? t->wanted_bytes : faded;
+    txn_expect_less(t->front);
+    r->txn_bytes = t->wanted_bytes > r->txn_bytes ? t->wanted_bytes : r->txn_bytes;
     budget_count(budget_of(t), BUDGET_HELD, &t->counted_bytes, 0);
 }

@@ -1,6 +1,7 @@
 #include "run/shard_memory.h"
 
 #include "base/logger.h"
+#include "cluster/cluster_view.h"
 #include "command/atomic/eval.h"
 #include "command/front_state.h"
 #include "command/pubsub/pubsub.h"
@@ -10,12 +11,15 @@
 #include "run/server_private.h"
 #include "run/shard_thread.h"
 
-#define WARN_EVERY_US 60000000
-#define LEND_US       60000000 /* flushes and compactions follow a write */
-#define LARGE_COPIES  16       /* about half to replicate a value, and half in the cold tier */
+#define WARN_EVERY_US   60000000
+#define LEND_US         60000000 /* flushes and compactions follow a write */
+#define LARGE_COPIES    16       /* about half to replicate a value, and half in the cold tier */
+#define SCRATCH_PART    64 /* of the budget: what a shard keeps of its buffer for edited values */
+#define COLD_COPIES     3
+#define LONG_VALUE_PART 64 /* of the machine */
 
-#define CHECK_US      4000
-#define CLIENT_BYTES  (16u << 10) /* a connection with short requests and replies */
+#define CHECK_US        4000
+#define CLIENT_BYTES    (16u << 10) /* a connection with short requests and replies */
 
 /* Parts of the memory. The main thread trims at half as much unused heap, so a shard spends its
  * time on that only if the main thread is behind, or if that much is fragments, which no trim
@@ -93,6 +97,22 @@ static void trim(struct shard_thread *t)
     server_process_trim(memory_bytes / TRIM_UNUSED_PART);
 }
 
+/* What the cold tier takes to flush and compact a standalone node's recent values, if they are
+ * long for this machine. A member lends more: see shard_memory_lend(). */
+static uint64_t cold_copies_bytes(struct shard_thread *t)
+{
+    const struct shard_memory_large *large = &t->shared->large;
+    if (cluster_view_clustered(t->shard->view))
+        return 0;
+    uint64_t longest = engine_take_longest(t->shard->engine);
+    uint64_t least = metrics_read(&t->shared->node->large.machine_bytes) / LONG_VALUE_PART;
+    if (longest > least)
+        shard_memory_note_large(t, longest);
+    uint64_t bytes = atomic_load(&large->bytes);
+    return bytes > least && t->shard->now_us < atomic_load(&large->until_us) ? COLD_COPIES * bytes
+                                                                             : 0;
+}
+
 void shard_memory_check(struct shard_thread *t)
 {
     const struct shard_thread_shared *shared = t->shared;
@@ -100,7 +120,7 @@ void shard_memory_check(struct shard_thread *t)
     m->check_us = t->shard->now_us + CHECK_US;
     uint64_t own = tracking_bytes(t->front) + eval_bytes(t->front) + pubsub_exempt_bytes(t->front);
     atomic_store_explicit(&m->clients_bytes, own, memory_order_relaxed);
-    uint64_t bytes = budget_memory(&shared->node->large.budget) +
+    uint64_t bytes = budget_memory(&shared->node->large.budget) + cold_copies_bytes(t) +
                      metrics_read(&shared->node->kept_bytes) +
                      (uint64_t)atomic_load(&shared->clients) * CLIENT_BYTES;
     for (unsigned i = 0; i < shared->count; i++)
@@ -113,6 +133,8 @@ void shard_memory_check(struct shard_thread *t)
     bool recalled = !given && engine_cache_is_recalled(t->shard->engine);
     budget_count(budget, BUDGET_RESERVED, &m->recalled_bytes,
                  recalled ? budget_limit(budget) / 2 / shared->count : 0);
+    if (t->front->host.scratch.cap > budget_limit(budget) / SCRATCH_PART)
+        buffer_free(&t->front->host.scratch);
     trim(t);
 }
 
