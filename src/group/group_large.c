@@ -41,8 +41,10 @@ static void rows_release(struct group *g)
     struct group_large *l = &g->work->large;
     if (l->rows_index == 0)
         return;
-    if (l->keeps_rows)
+    if (l->keeps_rows) {
         engine_cache_keep(g->shard->engine, false);
+        large_slot_give(&g->shard->node->large.rows);
+    }
     if (g->of->keeper == g)
         g->of->keeper = NULL;
     l->keeps_rows = false;
@@ -67,7 +69,8 @@ void group_rows_awaited(struct group *g)
     } else if (g->of->keeper == NULL && stats.evictions != l->evictions) {
         g->of->keeper = g;
         l->evictions = stats.evictions;
-    } else if (!l->keeps_rows && stats.evictions != l->evictions) {
+    } else if (!l->keeps_rows && stats.evictions != l->evictions &&
+               large_slot_take(&g->shard->node->large.rows, 0, g->shard->now_us)) {
         l->keeps_rows = true;
         engine_cache_keep(g->shard->engine, true);
     }

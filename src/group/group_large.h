@@ -3,7 +3,7 @@
  * - The leaders of a node have one large entry under way at a time.
  * - If the cache evicts rows while an entry waits for others, it stops evicting until that entry is
  *   applied. So an entry may need more rows than the cache holds. Meanwhile no other group of the
- *   shard fetches any.
+ *   shard fetches any, and no other shard stops evicting.
  * - A large message has a frame of its own, which the receiver passes to its shard without a copy.
  *   Messages that are resent anyway are dropped while their link is full, which keeps room for
  *   requests and answers. */

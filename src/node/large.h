@@ -28,6 +28,7 @@ struct large {
     uint64_t smallest_bytes;     /* machine_bytes of the smallest member. Relaxed atomic */
     struct large_slot request;   /* command/large_request.h */
     struct large_slot entry;     /* group/group_large.h */
+    struct large_slot rows;      /* the same: an entry whose rows exceed its shard's cache */
     struct large_slot answer;    /* route/rpc_serve.c */
     struct large_slot overdraft; /* command/session_budget.h */
     struct budget budget;
