@@ -22,7 +22,7 @@
 #define SHARE_BYTES_MIN 4096
 #define SHARE_BYTES_MAX (1u << 20)
 #define LEAN_BYTES      BUDGET_SMALL_BYTES
-#define ROUNDS_MAX      4       /* for a call that has already found events */
+#define ROUNDS_MAX      4       /* after the lean one, for a call that has found events */
 #define ROUND_US        1000000 /* the longest that a leaderless partition delays a round */
 #define FILTERED_US     1000000 /* the longest that a call spends skipping filtered events */
 
@@ -65,10 +65,19 @@ static void on_cancel(struct call *c)
         reading_free(x);
 }
 
+static bool awaits_room(const struct reading *x)
+{
+    return list_linked(&x->call->session->budget.link);
+}
+
 /* The caller has written the reply. */
 static void finish(struct reading *x)
 {
     struct call *c = x->call;
+    if (awaits_room(x)) {
+        list_remove(&c->session->budget.link);
+        session_budget_unclaim(c->session);
+    }
     x->ended = true;
     if (x->in_handler)
         return;
@@ -202,20 +211,41 @@ static void parts_choose(struct reading *x)
 
 static void on_room(struct call *c)
 {
+    changes_rest_end(c->pending->impl);
     changes_ask(c->pending->impl);
 }
 
-/* A round claims room for a whole reply. Most rounds of a blocked reader find little or nothing. So
- * while the budget is tight it starts with a lean round, which claims nothing and never waits. */
+/* The deadline of BLOCK and CLIENT UNBLOCK also end a wait for room. */
+static void on_no_room(struct reading *x)
+{
+    enum blocking_end unblocked = x->call->pending->unblocked;
+    if (unblocked == BLOCKING_ERROR) {
+        reply_error(x->call, UNBLOCKED_TEXT);
+        finish(x);
+    } else if (unblocked != BLOCKING_GOES_ON || front_now_us(x->front) >= x->until_us) {
+        finish_read(x, false);
+    } else {
+        changes_ask_in(x, ROUND_US);
+    }
+}
+
+/* A round claims room for a whole reply. Most polls find little or nothing, so a READ starts with a
+ * lean round, which claims nothing and never waits. */
 void changes_ask(struct reading *x)
 {
     if (!check_history(x))
         return;
-    x->lean = x->blocked && x->rounds == 0 && x->call->session->budget.resume == NULL &&
-              budget_is_tight(&x->front->node->large.budget);
-    if (!x->lean && x->mode != HISTORY_FROM_NOW &&
-        !session_budget_claim(x->call->session, REPLY_BYTES, on_room))
+    if (awaits_room(x)) {
+        on_no_room(x);
         return;
+    }
+    x->lean = x->mode == HISTORY_EVENTS && x->rounds == 0;
+    if (!x->lean && x->mode != HISTORY_FROM_NOW &&
+        !session_budget_claim(x->call->session, REPLY_BYTES, on_room)) {
+        if (x->until_us != 0)
+            changes_ask_in(x, ROUND_US);
+        return;
+    }
     parts_choose(x);
     x->round.due_us = x->mode != HISTORY_EVENTS
                           ? 0
@@ -262,7 +292,8 @@ static void take_answers(struct reading *x)
         unsigned i = p->partition - cursor->first;
         struct history_answer a = {.state = HISTORY_SILENT};
         history_answer_decode(buffer_slice(&p->answer), &a);
-        bool dropped = a.events.left.len > 0 && is_full(x);
+        /* Short events must not fill each reply ahead of a long one whose turn it is. */
+        bool dropped = a.events.left.len > 0 && (is_full(x) || (x->lean && turned));
         x->states[i] =
             (uint8_t)(dropped || (x->lean && a.state == HISTORY_LARGE) ? HISTORY_MORE : a.state);
         x->incarnations[i] = a.incarnation;
@@ -331,8 +362,8 @@ static void read_on(struct reading *x)
     bool flush = take_flush(x), empty = !flush && found_count(x) == 0;
     bool blocks = empty && now_us < x->until_us && unblocked == BLOCKING_GOES_ON &&
                   !x->front->draining && !s->ops->ended(s->host);
-    bool may_go_on = empty ? blocks || now_us - x->begin_us < FILTERED_US
-                           : !flush && !is_full(x) && x->rounds < ROUNDS_MAX;
+    bool may_go_on = empty ? blocks || x->lean || now_us - x->begin_us < FILTERED_US
+                           : !flush && !is_full(x) && x->rounds <= ROUNDS_MAX;
     if (may_go_on && has_more(x))
         changes_ask_in(x, 0); /* yields to other clients */
     else if (blocks)

@@ -77,9 +77,11 @@ static int rows_read(struct partitions *x, bool keys_only)
         total += rows_said(route_result(x->route, i));
     x->rows = mem_zalloc((total + 1) * sizeof(*x->rows));
     struct engine_row *at = x->rows;
-    for (unsigned i = 0; i < route_count(x->route) && st == 0; i++) {
+    for (unsigned i = 0; i < route_count(x->route) && st != ST_PROTOCOL; i++) {
         x->parts[i].rows = at;
-        st = part_read(route_result(x->route, i), keys_only, &x->parts[i]);
+        int part_st = part_read(route_result(x->route, i), keys_only, &x->parts[i]);
+        x->parts[i].exceeds = part_st == ST_LIMIT;
+        st = part_st < 0 ? part_st : st;
         at += x->parts[i].row_count;
     }
     return st;

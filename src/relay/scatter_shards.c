@@ -127,6 +127,8 @@ static void all_answered(struct shards *x)
         if (s->counts)
             x->found[i] = (struct scatter_part){.keys = p->count.keys,
                                                 .keys_expiring = p->count.keys_expiring};
+        else if (p->st < 0)
+            x->found[i] = (struct scatter_part){.exceeds = p->st == ST_LIMIT};
         else
             x->found[i] = (struct scatter_part){
                 .rows = p->scan.rows, .row_count = p->scan.row_count, .more = p->scan.more};

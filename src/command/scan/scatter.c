@@ -18,7 +18,8 @@
 #define GUESS_ROW_BYTES  256
 #define GUESS_ROWS_MAX   4096
 #define ROOM_GROWTH      16
-#define NEXT_KEYS_FIRST  16
+#define STEP_KEYS        16 /* after the values of all next keys were too long */
+#define RESTARTS_MAX     4
 
 struct scatter_kept {
     struct scatter_kept *next;
@@ -84,17 +85,13 @@ static struct command_stats *stats_of(const struct scatter *s)
     return &s->call->front->stats[s->call->command->id];
 }
 
-/* The command's next scans begin with the room that this round has needed. */
-static void room_note(const struct scatter *s)
+static uint64_t round_bytes(const struct scatter *s)
 {
-    uint64_t most = 0;
-    for (const struct scatter_part *p = s->parts; p < s->parts + s->part_count; p++) {
-        uint64_t bytes = p->row_count * sizeof(*p->rows);
+    uint64_t bytes = 0;
+    for (const struct scatter_part *p = s->parts; p < s->parts + s->part_count; p++)
         for (uint64_t i = 0; i < p->row_count; i++)
-            bytes += p->rows[i].key.len + p->rows[i].value.len;
-        most = bytes > most ? bytes : most;
-    }
-    command_stats_replied(stats_of(s), lower(most * s->part_count, s->room_bytes));
+            bytes += sizeof(*p->rows) + p->rows[i].key.len + p->rows[i].value.len;
+    return bytes;
 }
 
 static uint64_t room_guess(const struct scatter *s)
@@ -111,18 +108,36 @@ static bool may_alternate(const struct scatter *s)
            s->ask.limit_bytes < s->rest.limit_bytes;
 }
 
+/* Divides the room that the other parts have left among those that exceeded their share. Returns
+ * false if that gains too little. */
+static bool widen_share(struct scatter *s)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < s->part_count; i++)
+        count += s->parts[i].exceeds;
+    if (count == 0 || (s->wide_bytes != 0 && count >= s->wide_parts))
+        return false;
+    uint64_t left = s->room_bytes - lower(round_bytes(s), s->room_bytes);
+    s->wide_parts = count;
+    s->wide_bytes = lower(left / count, s->rest.limit_bytes);
+    return s->wide_bytes > s->ask.limit_bytes * (s->room_bytes < room_bytes_max(s) ? 2 : 1);
+}
+
 /* A part's rows have exceeded their share. Returns false if no other round can help. */
 static bool plan_retry(struct scatter *s)
 {
+    if (widen_share(s))
+        return true;
+    s->wide_bytes = 0;
     if (s->room_bytes < room_bytes_max(s)) {
         s->room_bytes = lower(s->room_bytes * ROOM_GROWTH, room_bytes_max(s));
     } else if (s->step == SCATTER_THEIR_VALUES) {
         s->step = SCATTER_NEXT_KEYS;
-        s->next_keys /= 2;
+        s->next_keys = lower(s->next_keys / 2, STEP_KEYS);
         return s->next_keys > 0;
     } else if (may_alternate(s)) {
         s->step = SCATTER_NEXT_KEYS;
-        s->next_keys = NEXT_KEYS_FIRST;
+        s->next_keys = s->rest.limit_rows - s->row_count;
     } else {
         bool is_final =
             !s->ops->rounds && (parts_asked(s) == 1 || s->ask.limit_bytes == s->rest.limit_bytes);
@@ -137,7 +152,9 @@ static void plan_round(struct scatter *s)
     struct call_scan *ask = &s->ask;
     *ask = s->rest;
     ask->limit_rows = lower(s->round_rows, s->rest.limit_rows - s->row_count);
-    ask->limit_bytes = s->room_bytes / parts_asked(s);
+    unsigned parts = s->step == SCATTER_THEIR_VALUES ? s->next_parts : parts_asked(s);
+    CHECK(parts > 0);
+    ask->limit_bytes = s->wide_bytes != 0 ? s->wide_bytes : s->room_bytes / parts;
     if (s->step != SCATTER_ROWS)
         ask->limit_rows = lower(ask->limit_rows, s->next_keys);
     ask->keys_only |= s->step == SCATTER_NEXT_KEYS;
@@ -146,8 +163,6 @@ static void plan_round(struct scatter *s)
     if (s->step != SCATTER_THEIR_VALUES)
         return;
     s->strict = s->next_keys > 1;
-    CHECK(s->next_parts > 0);
-    ask->limit_bytes = s->room_bytes / s->next_parts;
     if (ask->reverse) {
         ask->start = buffer_slice(&s->next_end);
         ask->has_start = true;
@@ -333,6 +348,7 @@ static bool take_rows(struct scatter *s)
     if (s->st < 0)
         return s->st != ST_LIMIT || !plan_retry(s);
     uint64_t rows = s->row_count, bytes = s->row_bytes;
+    s->wide_bytes = 0;
     rows_reserve(s);
     if (s->step == SCATTER_NEXT_KEYS)
         return !take_next_keys(s);
@@ -344,6 +360,11 @@ static bool take_rows(struct scatter *s)
     }
     if (s->step == SCATTER_THEIR_VALUES) {
         s->step = SCATTER_NEXT_KEYS;
+        if (s->next_keys == s->rest.limit_rows && rows == 0 && s->row_count < s->next_keys &&
+            s->restarts++ < RESTARTS_MAX) { /* keys have gone: the bound was too near */
+            s->row_count = s->row_bytes = 0;
+            return false;
+        }
         s->next_keys *= s->row_bytes - bytes < s->room_bytes / 8 ? 2 : 1;
         s->more = over = s->row_count == s->rest.limit_rows;
     }
@@ -366,8 +387,8 @@ static bool take(struct scatter *s)
         end(s, &rows);
         return true;
     }
-    if (s->st == 0)
-        room_note(s);
+    if (s->st == 0) /* for room_guess() */
+        command_stats_replied(stats_of(s), lower(round_bytes(s), s->room_bytes));
     if (s->st == 0 && s->part_count == 1 && !s->ops->rounds) { /* it has all: no copy */
         rows = (struct call_rows){only->rows, only->row_count, only->more, s->partition};
     } else {

@@ -9,9 +9,10 @@
  * scatter.c starts another round after the last row that is known to be in order.
  *
  * Each round first claims its room in the node's budget, and the parts divide that evenly. If a
- * part's rows exceed their share, the round is repeated with more room, up to the longest reply.
- * After that it asks for fewer rows. Even one value of each part may be too much, so a merge of
- * values then alternates: one round finds the next keys, and one reads up to the last of them.
+ * part's rows exceed their share, the whole round is repeated, so each part is still read at one
+ * instant. The share grows by what the other parts left unused, and then the room grows, up to the
+ * longest reply. If that is too little, one round finds the result's keys, and the next reads up to
+ * the last of them. Only if that fails too does the scan go on in steps of fewer rows.
  *
  * A scatter belongs to its call's shard. The transport frees it with scatter_free() once no request
  * in flight refers to it. */
@@ -24,7 +25,8 @@
 struct scatter_part {        /* what one shard or partition has found */
     struct engine_row *rows; /* in the order that was asked for */
     uint64_t row_count;
-    bool more; /* the part has further rows; implies row_count > 0 */
+    bool more;    /* the part has further rows; implies row_count > 0 */
+    bool exceeds; /* its rows exceed ask.limit_bytes, so it returns none */
     uint64_t keys, keys_expiring;
     uint64_t next; /* the next row to merge; private to scatter.c */
 };
@@ -50,6 +52,9 @@ struct scatter {
     call_count_fn *then_count;
     struct call_scan rest; /* the caller's request, from behind `rows` on */
     uint64_t round_rows, room_bytes;
+    uint64_t wide_bytes; /* if not 0, it replaces the even share */
+    unsigned wide_parts; /* how many parts need it */
+    unsigned restarts;
     enum scatter_step step;
     uint64_t next_keys;     /* how many to find, or were found */
     unsigned next_parts;    /* how many parts have them */
