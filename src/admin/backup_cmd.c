@@ -92,7 +92,10 @@ void cmd_backup_cluster(struct call *c)
         reply_array(c, 0);
         return;
     }
-    if (cluster_view_clustered(view) && view->cluster == 0) {
+    /* Without its first member, a new cluster would seem foreign to that node's backups. */
+    const struct cluster_member *members =
+        view->cluster != 0 ? cluster_state_members(view->state, &count) : NULL;
+    if ((cluster_view_clustered(view) || view->cluster != 0) && count == 0) {
         reply_error(c, "CLUSTERDOWN this node does not know its cluster yet");
         return;
     }
@@ -101,7 +104,6 @@ void cmd_backup_cluster(struct call *c)
         reply_id(c, view->self);
         return;
     }
-    const struct cluster_member *members = cluster_state_members(view->state, &count);
     reply_array(c, 1 + count);
     reply_id(c, view->cluster);
     for (unsigned i = 0; i < count; i++)

@@ -33,7 +33,8 @@ class Archive:
     def wait_points(self, more=2):
         goal = len(points(self.store)) + more
         wait_for("%d points in time" % goal, lambda: self.process.poll() is not None or len(points(self.store)) >= goal, 90)
-        check(self.process.poll() is None, "the archive has ended: %s", self.process.stdout.peek())
+        ended = self.process.poll() is not None
+        check(not ended, "the archive has ended: %s", self.process.stdout.read() if ended else self.process.stdout.peek())
 
     def end(self, how=signal.SIGINT):
         self.process.send_signal(how)
