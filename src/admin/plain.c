@@ -14,16 +14,8 @@
 
 static void reply_rows(struct call *c, int st, const struct call_rows *rows, bool keys_only)
 {
-    uint64_t most = large_reply_bytes_max(c->node, c->front->clustered);
-    if (st == ST_LIMIT && most < RANGE_REPLY_BYTES_MAX) {
-        reply_error(c,
-                    "ERR the reply would be too large; ask for less with LIMIT, or use SCAN. For "
-                    "more than %u MiB, raise the memory limit of the node's container",
-                    (unsigned)(most >> 20));
-        return;
-    }
     if (st < 0) {
-        reply_scan_error(c, st);
+        reply_rows_error(c, st, RANGE_REPLY_BYTES_MAX);
         return;
     }
     reply_array(c, rows->count * (keys_only ? 1 : 2));

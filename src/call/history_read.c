@@ -279,6 +279,12 @@ static void scan_events(struct history_read *r, struct slice start)
     engine_scan(r->shard->engine, &r->scan);
 }
 
+static void fetch_event(struct history_read *r, const struct key *key)
+{
+    cold_rows_ask(&r->rows, r->shard->engine, key);
+    r->fetches++;
+}
+
 static void next_event(struct history_read *r)
 {
     uint8_t name[HISTORY_NAME_BYTES];
@@ -289,7 +295,10 @@ static void next_event(struct history_read *r)
     }
     const struct key key = history_event_key(r->shard, r->ask.id, r->place, r->at.number, name);
     int st = engine_peek(r->shard->engine, &key, &row);
-    if (st == ST_COLD)
+    /* A scan holds its first row however long that is, while the engine limits its fetches. */
+    if (st == ST_COLD && r->looked_bytes == 0 && !r->ask.alone && r->fetches < FETCHES_MAX / 2)
+        fetch_event(r, &key);
+    else if (st == ST_COLD)
         scan_events(r, key.bytes);
     else if (st == 0 && record_live(&row, r->now_ms))
         take_event(r, row.value);

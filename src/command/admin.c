@@ -24,6 +24,18 @@ struct front *call_front(struct call *c, unsigned shard)
     return alone && f != c->front ? NULL : f;
 }
 
+void reply_rows_error(struct call *c, int st, uint64_t limit_bytes)
+{
+    uint64_t most = large_reply_bytes_max(c->node, c->front->clustered);
+    if (st == ST_LIMIT && most < limit_bytes)
+        reply_error(c,
+                    "ERR the reply would be too large; ask for less with LIMIT, or use SCAN. For "
+                    "more than %u MiB, raise the memory limit of the node's container",
+                    (unsigned)(most >> 20));
+    else
+        reply_scan_error(c, st);
+}
+
 void reply_scan_error(struct call *c, int st)
 {
     if (st == ST_LIMIT)

@@ -20,3 +20,5 @@ struct client_memory client_memory(struct call *c);
 
 /* A scan that could not be done: too large for one reply, or the disk can't be read. */
 void reply_scan_error(struct call *c, int st);
+/* The same, with the remedy if the machine allows less than the command's own limit. */
+void reply_rows_error(struct call *c, int st, uint64_t limit_bytes);

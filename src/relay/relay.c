@@ -15,6 +15,7 @@
 #include "base/planted.h"
 #include "call/db_number.h"
 #include "call/refusal.h"
+#include "call/weight.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/multi.h"
 #include "command/cluster_call.h"
@@ -41,8 +42,10 @@
 #include "wire/version.h"
 
 /* Gathered at most, before it is sent. */
-#define RELAY_ITEMS_MAX 256
-#define RELAY_BYTES_MAX (4u << 20)
+#define RELAY_ITEMS_MAX  256
+#define RELAY_BYTES_MAX  (4u << 20)
+#define TXN_KEYS_WEIGHTS 4 /* the keys of a transaction may take so many times weight_bytes_max() \
+                            */
 #define UNSEEN_BYTES    (256u << 10) /* expected of a command that this shard has not answered yet */
 #define UNKNOWN_WAIT_US 20000        /* then it is looked again whether the cluster is known */
 
@@ -468,9 +471,16 @@ enum verdict relay_txn(struct session *s, struct call *c)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     struct machine_head head;
-    if (gather_first(s) || session_budget_delays(s, txn_expected_bytes(s->front)))
+    uint64_t key_bytes = TXN_KEY_BYTES * (uint64_t)c->key_count;
+    if (gather_first(s) || session_budget_delays(s, key_bytes + txn_expected_bytes(s->front)))
         return VERDICT_PARKED;
     c->reply = &s->reply;
+    if (unlikely(key_bytes / TXN_KEYS_WEIGHTS > weight_bytes_max(c->node))) {
+        char text[REFUSAL_EXEC_BYTES];
+        weight_refusal(c->node, false, text);
+        reply_error(c, "%s", text);
+        return VERDICT_DONE;
+    }
     struct relay *y = relay_get(s);
     relay_head(s, c, &head);
     machine_write_head(&bytes, &head);

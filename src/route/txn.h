@@ -87,6 +87,8 @@ bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH */
 void txn_free_all(struct reach *r);
 /* Of keys and values in one partition: more is not sent, lest links are held up. */
 uint64_t txn_part_bytes_max(const struct front *f);
+/* What a key takes at the coordinator beside its bytes: its row, its write and its lock. */
+#define TXN_KEY_BYTES UINT64_C(1024)
 /* The memory to reserve for a transaction's rows before it begins. */
 uint64_t txn_expected_bytes(const struct front *f);
 void txn_expect_less(struct front *f); /* lets that estimate fade, as each small transaction does */

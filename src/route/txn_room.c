@@ -41,7 +41,8 @@ static bool follows_holder(const struct txn *t)
 bool txn_room_keep(struct txn *t)
 {
     struct reach *r = t->front->reach;
-    uint64_t bytes = ROW_COPIES * (t->overlay.key_bytes + t->overlay.node_bytes);
+    uint64_t bytes = ROW_COPIES * (t->overlay.key_bytes + t->overlay.node_bytes) +
+                     TXN_KEY_BYTES * txn_overlay_count(&t->overlay);
     if (likely(bytes <= budget_of(t)->small_bytes) || bytes <= t->wanted_bytes)
         return true;
     t->wanted_bytes = bytes;

@@ -1,5 +1,6 @@
 #include "command/atomic/eval.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -352,6 +353,15 @@ void eval_sha1(const struct call *c, char ret_sha1[EVAL_SHA1_BYTES])
         script_sha1(c->argv[load ? 2 : 1], ret_sha1);
 }
 
+static int refuse_messages(const struct call *c, struct eval *e, struct overlay_rows *rows)
+{
+    char text[REFUSAL_TEXT_BYTES];
+    uint64_t most = call_write_bytes_max(c->node);
+    snprintf(text, sizeof(text), "ERR the transaction publishes more than %u MiB%s",
+             (unsigned)(most >> 20), call_write_limit_note(most));
+    return refuse(e, rows, REFUSAL_SCRIPT_PUBLISH_BYTES, text);
+}
+
 bool eval_on_rows(struct call *c, struct overlay_rows *rows, struct notices *said)
 {
     struct eval *e = eval_of(c->front);
@@ -361,10 +371,8 @@ bool eval_on_rows(struct call *c, struct overlay_rows *rows, struct notices *sai
         overlay_pop(rows->overlay);
         return false;
     }
-    if (st == 0 && said->bytes.len + e->notices.bytes.len > ATOMIC_BYTES_MAX)
-        st =
-            refuse(e, rows, REFUSAL_SCRIPT_PUBLISH_BYTES,
-                   "ERR the transaction publishes more than " TEXT_OF(ATOMIC_MEBIBYTES_MAX) " MiB");
+    if (st == 0 && said->bytes.len + e->notices.bytes.len > call_write_bytes_max(c->node))
+        st = refuse_messages(c, e, rows);
     if (st != ST_DENIED)
         reply_raw(c->reply, e->reply.data, e->reply.len);
     if (st != 0 && !PLANTED(limits_script_keeps_rows))

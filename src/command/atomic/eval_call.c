@@ -192,9 +192,10 @@ static void call_select(struct eval_run *run, struct call *sub)
 bool eval_publish(struct call *c, uint8_t kind, struct slice channel, struct slice message)
 {
     struct notices *n = &c->front->eval->notices;
-    if (n->bytes.len + message.len > ATOMIC_BYTES_MAX) {
-        call_refuse(c, REFUSAL_SCRIPT_PUBLISH_BYTES, "ERR the script publishes more than %u MiB",
-                    ATOMIC_MEBIBYTES_MAX);
+    uint64_t most = call_write_bytes_max(c->node);
+    if (n->bytes.len + message.len > most) {
+        call_refuse(c, REFUSAL_SCRIPT_PUBLISH_BYTES, "ERR the script publishes more than %u MiB%s",
+                    (unsigned)(most >> 20), call_write_limit_note(most));
         return false;
     }
     notices_message(n, kind, channel, message);

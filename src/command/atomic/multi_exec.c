@@ -341,11 +341,32 @@ static inline void show(const struct session *s, const struct queued *q)
         monitor_command(s, q->command, q->argv, q->argc);
 }
 
+/* The longest reply of an EXEC that fits in the machine, unless client-output-memory allows more.
+ */
+static uint64_t reply_bytes_max(const struct call *c)
+{
+    uint64_t bytes = large_reply_bytes_max(c->node, false);
+    uint64_t given = (uint64_t)c->front->settings->client_output_memory;
+    return given > bytes ? given : bytes;
+}
+
+/* Commands that run outside a write buffer can't be undone. So beyond twice that length they get no
+ * replies, and the client is closed as at its output limit. */
+static void limit_output(struct call *c)
+{
+    uint64_t pending = reply_pending(c->reply);
+    if (unlikely(pending > BUDGET_SMALL_BYTES) && pending / 2 > reply_bytes_max(c)) {
+        c->reply->pending_max = pending;
+        c->reply->exceeded = true;
+    }
+}
+
 static void exec_one(struct call *c, struct queued *q)
 {
     struct front *f = c->front;
     struct call sub = call_of(c, q);
     show(c->session, q);
+    limit_output(c);
     bool spaces = (q->command->flags & CMD_KEYSPACES) != 0;
     if (spaces) /* the keyspace map has its own log records */
         shard_atomic_end(c->shard);
@@ -436,10 +457,17 @@ static void run_buffered(struct call *c, struct multi *m, struct overlay_rows *r
 {
     struct front *f = c->front;
     uint64_t bytes_max = call_write_bytes_max(c->node);
+    uint64_t reply_start = c->reply->written, reply_max = reply_bytes_max(c);
     reply_array(c, (uint64_t)m->count);
     for (int i = 0; i < m->count; i++) {
         if (overlay_rows_refused(rows) || overlay_bytes(rows->overlay) > bytes_max)
             break;
+        if (unlikely(c->reply->written - reply_start > reply_max)) {
+            char text[REFUSAL_TEXT_BYTES];
+            snprintf(text, sizeof(text), LARGE_REPLY_TEXT, (unsigned)(reply_max >> 20));
+            overlay_rows_refuse(rows, REFUSAL_REPLY_BYTES, slice_str(text));
+            break;
+        }
         struct call sub = call_of(c, &m->queue[i]);
         sub.place = &rows->place;
         if (sub.notices != NULL || (sub.command->flags & CMD_SCRIPT))

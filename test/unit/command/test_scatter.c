@@ -65,7 +65,8 @@ static bool part_answer(const struct call_scan *ask, unsigned part, struct round
             return true;
         }
         bytes += n < long_from || n >= long_to ? KEY_BYTES : ask->limit_bytes;
-        if (bytes > ask->limit_bytes && found->row_count > 0)
+        found->exceeds = bytes > ask->limit_bytes && found->row_count > 0;
+        if (found->exceeds)
             return false;
         found->rows[found->row_count++] =
             (struct engine_row){.key = key, .value = slice_make(text + 4, 4)};
@@ -106,7 +107,10 @@ static const struct scatter_ops cluster = {
 
 /* --- a call --- */
 
-static struct node node = {.partitions = PARTS, .shards = 1};
+static struct node node = {
+    .partitions = PARTS, .shards = 1, .large.budget.small_bytes = UINT64_MAX};
+static const struct command command;
+static struct command_stats stats;
 static struct session session;
 static struct front_group group;
 static struct front front = {.group = &group, .node = &node};
@@ -141,11 +145,17 @@ static void scan(bool clustered, const struct call_scan *what)
 {
     group.scatter = &shards;
     group.relay = &relay;
+    session.front = &front;
+    front.stats = &stats;
+    stats = (struct command_stats){0};
     front.clustered = clustered;
     front.homes = node.keyspaces.home;
     pending = (struct call_pending){.session = &session};
-    pending.call =
-        (struct call){.front = &front, .node = &node, .session = &session, .pending = &pending};
+    pending.call = (struct call){.command = &command,
+                                 .front = &front,
+                                 .node = &node,
+                                 .session = &session,
+                                 .pending = &pending};
     result = (struct result){0};
     rounds = released = 0;
     call_scan(&pending.call, what, on_rows);
