@@ -83,9 +83,8 @@ uint64_t txn_part_bytes_max(const struct front *f)
 
 const char *txn_part_limit_name(const struct front *f)
 {
-    return large_command_bytes_max(f->node) <= MACHINE_TXN_BYTES_MAX
-               ? "cluster-command-bytes-max"
-               : "a fixed limit below cluster-command-bytes-max";
+    return large_command_bytes_max(f->node) <= MACHINE_TXN_BYTES_MAX ? "cluster-command-bytes-max"
+                                                                     : "the fixed limit";
 }
 
 void txn_step_begin(struct txn *t)

@@ -11,7 +11,15 @@
     "start on the export. For Redis, load the library with `redis` in its place, and export "    \
     "again."
 
-enum use { USE_NONE, USE_POSSIBLE, USE_REGISTERS };
+enum use { USE_NONE, USE_POSSIBLE, USE_GLOBAL };
+
+/* Tracks whether a local variable hides the global. In doubt, its scope is taken as too wide. */
+struct scope {
+    enum { IN_CODE, BEFORE_NAME, AFTER_NAME, IN_FUNCTION_HEAD } place;
+    int depth; /* of the blocks that `end` closes */
+    bool has_local;
+    int local_depth;
+};
 
 /* Returns the end of the [[text]] or [=[text]=] that begins at `at`, or NULL if none does. */
 static const char *long_text_end(const char *at)
@@ -42,22 +50,62 @@ static const char *token_end(const char *at)
     return end > at ? end : at + (*at == '.' ? strspn(at, ".") : 1);
 }
 
+static bool is(struct slice token, const char *text)
+{
+    return slice_equal(token, slice_str(text));
+}
+
+/* Skips spaces and comments. The token is empty at the end of the code. */
+static struct slice take_token(const char **at)
+{
+    while (isspace((unsigned char)**at) || strncmp(*at, "--", 2) == 0)
+        *at = token_end(*at);
+    const char *start = *at;
+    if (*start != '\0')
+        *at = token_end(start);
+    return slice_make(start, (size_t)(*at - start));
+}
+
+static void scope_advance(struct scope *s, struct slice token)
+{
+    bool in_head = s->place == IN_FUNCTION_HEAD;
+    if (is(token, "do") || is(token, "if") || (in_head && is(token, "(")))
+        s->depth++;
+    else if (is(token, "end"))
+        s->depth--;
+    s->has_local &= s->depth >= s->local_depth;
+    if (is(token, "function") || (in_head && !is(token, ")")))
+        s->place = IN_FUNCTION_HEAD;
+    else if (is(token, "local") || is(token, "for") || (s->place == AFTER_NAME && is(token, ",")))
+        s->place = BEFORE_NAME;
+    else
+        s->place = s->place == BEFORE_NAME ? AFTER_NAME : IN_CODE;
+}
+
 static enum use use_of_server(const char *code)
 {
-    static const char registration[] = "server.register_function";
-    bool reads = false, registers = false, assigns = false, is_field = false;
-    for (const char *at = code, *end; *at != '\0'; at = end) {
-        end = token_end(at);
-        if (!is_field && slice_equal(slice_make(at, (size_t)(end - at)), slice_str("server"))) {
-            const char *next = end + strspn(end, " \t");
-            bool is_target = next[0] == '=' && next[1] != '=';
-            assigns |= is_target;
-            reads |= !is_target;
-            registers |= strncmp(at, registration, strlen(registration)) == 0;
+    struct scope scope = {0};
+    enum use use = USE_NONE;
+    bool is_field = false;
+    for (struct slice token = take_token(&code); token.len > 0; token = take_token(&code)) {
+        if (!is_field && is(token, "server")) {
+            const char *ahead = code;
+            bool is_target = is(take_token(&ahead), "=") && *ahead != '=';
+            bool declares = scope.place == BEFORE_NAME || scope.place == IN_FUNCTION_HEAD;
+            if (declares && !scope.has_local) {
+                /* `local server = server` reads the global. */
+                scope.has_local = !is_target || !is(take_token(&ahead), "server");
+                scope.local_depth = scope.depth;
+            } else if (!declares && !is_target) {
+                if (!scope.has_local)
+                    return USE_GLOBAL;
+                use = USE_POSSIBLE;
+            }
         }
-        is_field = end == at + 1 && (*at == '.' || *at == ':');
+        is_field = is(token, ".") || is(token, ":");
+        scope_advance(&scope, token);
     }
-    return registers && !assigns ? USE_REGISTERS : reads ? USE_POSSIBLE : USE_NONE;
+    return use;
 }
 
 int export_libraries_check(struct slice dump, bool for_redis, struct failure *failure)
@@ -74,7 +122,7 @@ int export_libraries_check(struct slice dump, bool for_redis, struct failure *fa
         name += strspn(name, "=\"'");
         int len = (int)strcspn(name, " \t\r\n\"'");
         enum use use = use_of_server(strchrnul(text, '\n'));
-        if (use == USE_REGISTERS && for_redis)
+        if (use == USE_GLOBAL && for_redis)
             return failure_set(failure, ST_UNSUPPORTED, WARNING, len, name);
         if (use != USE_NONE)
             quote_fprintf(stderr, "torc: " WARNING "\n", len, name);

@@ -10,5 +10,5 @@
 #include "client/failure.h"
 
 /* `dump` is the reply of FUNCTION DUMP. Warns of each such library. With `for_redis` it fails
- * instead, if the library registers its functions by that name. */
+ * instead, if the library reads the global, and not a variable of its own. */
 int export_libraries_check(struct slice dump, bool for_redis, struct failure *failure);

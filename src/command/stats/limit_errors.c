@@ -24,6 +24,8 @@ static const struct {
     {REFUSED_TIME, "it ran for longer than *"},
     {REFUSED_TRANSACTION, "TRYAGAIN the transaction's keys could not all be locked and read *"},
     {REFUSED_TRANSACTION, "TRYAGAIN the transaction, or long commands before it, ran *"},
+    {REFUSED_WRITES, "the transaction's keys and values in one partition * the fixed limit*"},
+    {REFUSED_READS, "what the transaction reads in one partition * the fixed limit*"},
     {REFUSED_COMMAND, "The command would write *cluster-command-bytes-max*"},
     {REFUSED_COMMAND, "the command is longer than *"},
     {REFUSED_COMMAND, "it is longer than cluster-command-bytes-max*"},

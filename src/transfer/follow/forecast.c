@@ -8,7 +8,7 @@
 #include "base/plural.h"
 #include "client/quote.h"
 
-/* Commands that Torc need not have: they control replication, or are replicated as other ones. */
+/* Commands that Torc need not have: they control replication, or are applied as other ones. */
 static bool is_never_replicated(struct slice name)
 {
     static const char *const names[] = {"psync",    "sync",    "replconf", "replicaof", "slaveof",

@@ -203,6 +203,14 @@ static int on_move(struct mirror *m, struct failure *failure)
     return st < 0 ? st : add_write(m, failure);
 }
 
+/* Redis itself replicates a DELEX with a condition as DEL. */
+static int on_delex(struct mirror *m, struct failure *failure)
+{
+    if (m->words.argc == 2)
+        commands_set(&m->words, 2, (struct slice[]){slice_str("DEL"), m->words.argv[1]});
+    return add_write(m, failure);
+}
+
 static int on_copy(struct mirror *m, struct failure *failure)
 {
     const struct slice *argv = m->words.argv;
@@ -249,7 +257,7 @@ static int add_command(struct mirror *m, struct failure *failure)
         {"select", 2, on_select},     {"publish", 1, on_publish}, {"spublish", 1, on_publish},
         {"eval", 1, on_eval},         {"evalsha", 1, on_eval},    {"flushall", 1, on_flushall},
         {"function", 2, on_function}, {"move", 3, on_move},       {"copy", 3, on_copy},
-        {"swapdb", 3, on_swapdb},     {"restore", 4, on_restore},
+        {"swapdb", 3, on_swapdb},     {"restore", 4, on_restore}, {"delex", 2, on_delex},
     };
     for (size_t i = 0; i < ARRAY_SIZE(special); i++)
         if (slice_is_word(m->words.argv[0], special[i].name) &&

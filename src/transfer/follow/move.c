@@ -136,6 +136,33 @@ static bool is_shutting_down(struct move *m)
            strstr((const char *)info.data, "\nshutdown_in_milliseconds:") != NULL;
 }
 
+/* `info` is INFO replication. Imports have port 0, and must not wait for each other. */
+static bool real_replica_lags(const char *info, uint64_t offset)
+{
+    static const char port[] = ",port=", online[] = ",state=online,offset=";
+    for (const char *at = strstr(info, port); at != NULL; at = strstr(at + 1, port)) {
+        char *rest;
+        if (strtoul(at + strlen(port), &rest, 10) != 0 &&
+            strncmp(rest, online, strlen(online)) == 0 &&
+            strtoull(rest + strlen(online), NULL, 10) < offset)
+            return true;
+    }
+    return false;
+}
+
+/* Called when all of the stream is applied. A shutdown gets the last byte only once it waits for
+ * nothing else, since it may be aborted until then. */
+static void serve_shutdown(struct move *m, const char *info, uint64_t offset)
+{
+    if (offset == 0 || strstr(info, "failover_state:no-failover") == NULL)
+        return;
+    bool shuts_down = is_shutting_down(m);
+    if (shuts_down && !real_replica_lags(info, offset))
+        m->receiver.final = offset;
+    else if (!shuts_down && m->receiver.final == offset)
+        receiver_retract_final(&m->receiver);
+}
+
 /* The source's replication offset; if it forbids INFO, what has been received. */
 static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_offset)
 {
@@ -158,9 +185,8 @@ static int ask_offset(struct move *m, struct failure *failure, uint64_t *ret_off
         return failure_set(
             failure, ST_CLOSED,
             "the source has restarted or lost its primary, so Torc may lack writes.");
-    if (offset == m->receiver.applied && strstr(text, "failover_state:no-failover") != NULL &&
-        is_shutting_down(m))
-        m->receiver.final = offset;
+    if (offset == m->receiver.applied)
+        serve_shutdown(m, text, offset);
     *ret_offset = offset;
     return 0;
 }

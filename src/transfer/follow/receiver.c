@@ -97,14 +97,15 @@ static void acknowledge(struct receiver *r, struct connection *connection)
         connection_queue(connection, ARRAY_SIZE(ack), ack);
 }
 
-/* Serves one connection. Returns ST_CLOSED or ST_TIMEOUT if another one is worth a try. */
+/* Serves one connection. Returns 0, ST_CLOSED or ST_TIMEOUT if another one is worth a try. */
 static int receive(struct receiver *r, struct redis_source *source, struct retry *retry)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     struct psync p = {0};
     uint64_t heard_ms = now_ms(), acked_ms = 0, received = r->stream.bytes;
+    r->must_reconnect = false;
     int st = request(r, &source->client);
-    while (st == 0 && r->is_running) {
+    while (st == 0 && r->is_running && !r->must_reconnect) {
         buffer_clear(&bytes);
         st = connection_receive_bytes(source->client.connection, ACK_EVERY_MS, r->answered_fd,
                                       &bytes, &r->failure);
@@ -206,4 +207,11 @@ bool receiver_wait(struct receiver *r, int wait_ms)
 void receiver_acknowledge(struct receiver *r)
 {
     eventfd_write(r->answered_fd, 1);
+}
+
+void receiver_retract_final(struct receiver *r)
+{
+    r->final = 0;
+    r->must_reconnect = true;
+    receiver_acknowledge(r); /* wakes it */
 }

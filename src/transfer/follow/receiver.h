@@ -38,6 +38,7 @@ struct receiver {
     pthread_t thread;
     int asked_fd, answered_fd; /* eventfds: they wake the caller, and the thread */
     _Atomic bool is_running;
+    _Atomic bool must_reconnect;
     char id[PSYNC_ID_BYTES + 1];
     unsigned snapshots; /* that the source has begun */
 };
@@ -51,3 +52,5 @@ void receiver_stop(struct receiver *r); /* also if it has not started */
 bool receiver_wait(struct receiver *r, int wait_ms);
 /* Sends the offsets now, and not at the next interval. */
 void receiver_acknowledge(struct receiver *r);
+/* Resets `final`, and reconnects: a source never lowers the acknowledged offset of a link. */
+void receiver_retract_final(struct receiver *r);
