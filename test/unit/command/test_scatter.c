@@ -79,10 +79,10 @@ static void part_ask(struct scatter *s)
 {
     unsigned at = 0;
     bool fits = true;
-    if (silent)
-        return;
     if (s->asked == NULL)
         s->asked = mem_alloc(sizeof(struct round));
+    if (silent)
+        return;
     struct round *r = s->asked;
     memset(r, 0xdd, sizeof(*r)); /* poison: the previous round's rows are invalid */
     memset(r->parts, 0, sizeof(r->parts));
