@@ -44,10 +44,9 @@
 /* Gathered at most, before it is sent. */
 #define RELAY_ITEMS_MAX  256
 #define RELAY_BYTES_MAX  (4u << 20)
-#define TXN_KEYS_WEIGHTS 4 /* the keys of a transaction may take so many times weight_bytes_max() \
-                            */
-#define UNSEEN_BYTES    (256u << 10) /* expected of a command that this shard has not answered yet */
-#define UNKNOWN_WAIT_US 20000        /* then it is looked again whether the cluster is known */
+#define TXN_KEYS_WEIGHTS 4            /* times weight_bytes_max(): for the keys of a transaction */
+#define UNSEEN_BYTES     (256u << 10) /* expected of a command that this shard has not answered yet */
+#define UNKNOWN_WAIT_US  20000        /* then it is looked again whether the cluster is known */
 
 static const struct gather_ops gather_ops;
 
