@@ -91,6 +91,9 @@ static void go(struct quorum_missed *m)
         enter(m, QUORUM_MISSED_DECIDES);
         return;
     case QUORUM_MISSED_DECIDES:
+        /* Restarted by the end of a fault, it would seem alive, but could confirm no flush. */
+        if (passed_us >= STEP_US / 4 && !m->pauses)
+            process_die(m->sim->p[m->node], PROCESS_KILL);
         if (passed_us >= DEAD_US && cluster_talk(&m->talk, m->friend, decision, true))
             enter(m, QUORUM_MISSED_AWAY);
         return;
