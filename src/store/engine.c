@@ -288,17 +288,20 @@ bool engine_turn(struct engine *e, uint64_t lsn, uint64_t now_ms)
         engine_loads_turn(e);
     engine_memory_ahead(e);
     engine_expire_turn(e);
-    engine_drops_turn(e);
+    if (unlikely(!list_empty(&e->drops)))
+        engine_drops_turn(e);
     if (unlikely(e->limit.strict || e->limit.watcher != NULL))
         more |= engine_limit_turn(e);
     engine_reclaim_turn(e);
-    engine_counts_turn(e);
+    if (unlikely(e->counts_asked))
+        engine_counts_turn(e);
     engine_scans_turn(e);
     if (unlikely(e->sieve_bytes != 0))
         engine_sieves_turn(e);
     engine_flushes_turn(e);
     more |= engine_installs_turn(e);
-    more |= engine_warm_turn(e);
+    if (unlikely(e->warm != NULL))
+        more |= engine_warm_turn(e);
     e->freezes = e->sequence;
     return more || e->drop_walking || !list_empty(&e->scans_waiting);
 }

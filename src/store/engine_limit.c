@@ -151,7 +151,7 @@ static uint64_t pool_divide(struct engine *e, uint64_t records, uint64_t index_b
     return pool;
 }
 
-static void cache_yield(struct engine *e)
+static __attribute__((noinline)) void cache_yield(struct engine *e)
 {
     struct engine_limit *l = &e->limit;
     struct table_stats table;
@@ -221,7 +221,7 @@ static bool evict_some(struct engine *e, uint64_t urgent_bytes)
 
 /* After the limit is lowered, the ceiling for writers drops by only half of the bytes freed, so
  * writes can continue during eviction. */
-static bool evict_turn(struct engine *e)
+static __attribute__((noinline)) bool evict_turn(struct engine *e)
 {
     struct engine_limit *l = &e->limit;
     uint64_t slack = l->bytes / SLACK_PART + TABLE_CHUNK_BYTES;

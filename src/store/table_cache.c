@@ -271,9 +271,10 @@ bool table_step(struct table *t, unsigned rows)
     unsigned evict = rows + DEBT_FACTOR * (unsigned)debt, compact = evict;
     table_release(t);
     cache_evict(t, &evict);
-    table_compact(t, &compact);
+    if (t->compacting != NULL || !list_empty(&t->garbage))
+        table_compact(t, &compact);
     table_reclaim(t);
-    bool trims = unlikely(t->spare_limit_bytes != UINT64_MAX) && chunks_trim(t);
+    bool trims = t->spare_count > 1 && chunks_trim(t);
     trims |= unlikely(t->shrinking) && chunks_shrink(t);
     if (!cache_over(t) && list_empty(&t->garbage))
         t->debt_rows = 0;
