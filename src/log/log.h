@@ -55,6 +55,7 @@ struct log_callbacks {
     /* May be NULL. A record that is likely to be replayed soon: time to fetch ahead what that
      * needs. Nothing of it was checked, and it may come twice or never. */
     void (*coming)(void *ctx, const struct log_record *record);
+    /* Called between records, after each MiB. The reader holds no long record meanwhile. */
     void (*progress)(void *ctx, uint64_t done_bytes, uint64_t total_bytes); /* may be NULL */
     void *ctx;
 };

@@ -90,6 +90,7 @@ void log_reader_open(struct log_reader *r, struct disk_file *file, uint64_t file
 /* `len` bytes at `offset`, valid until the next call. ST_NOTFOUND: the file ends before. */
 int log_reader_get(struct log_reader *r, uint64_t offset, uint64_t len, const uint8_t **ret_data);
 void log_reader_free(struct log_reader *r);
+void log_reader_shrink(struct log_reader *r); /* frees a window that a long record has widened */
 
 /* Looks for marks at every multiple of 8 from `offset` on. */
 int log_scan_marks(struct log_reader *r, uint64_t offset, uint64_t log_id,

@@ -255,6 +255,7 @@ static int recovery_segment(struct recovery *r, struct log_segment *s, uint64_t 
         uint64_t offset = log_segment_offset(s, s->end);
         if (r->callbacks->progress != NULL && (told == 0 || offset - told >= LOG_COPY_BYTES)) {
             told = offset;
+            log_reader_shrink(&r->reader);
             r->callbacks->progress(r->callbacks->ctx, r->done_bytes + offset, r->total_bytes);
         }
         int st = log_reader_get(&r->reader, offset, LOG_RECORD_HEADER_BYTES, &data);

@@ -22,6 +22,15 @@ void log_reader_free(struct log_reader *r)
     *r = (struct log_reader){0};
 }
 
+void log_reader_shrink(struct log_reader *r)
+{
+    if (r->cap <= LOG_READ_BYTES)
+        return;
+    free(r->data);
+    r->data = NULL;
+    r->cap = r->len = 0;
+}
+
 int log_reader_get(struct log_reader *r, uint64_t offset, uint64_t len, const uint8_t **ret_data)
 {
     if (offset > r->file_bytes || len > r->file_bytes - offset)

@@ -8,12 +8,14 @@
 #include "host/notify.h"
 #include "net/os.h"
 #include "node/node_libraries.h"
+#include "run/server_memory.h"
 #include "run/server_private.h"
 
 #define RECYCLED_MAX         32
 #define PROGRESS_EVERY_MS    1000
 #define FINISH_EVERY_RECORDS 256
 #define FINISH_EVERY_BYTES   65536
+#define LONG_RECORD_BYTES    (1u << 20)
 #define PRESSURE_WAIT        900 /* per mille: replay waits for flushes from here on */
 #define META_KEYSPACES       "keyspaces"
 #define TRUNCATE_AGAIN_MS    1000
@@ -21,6 +23,10 @@
 struct recovery {
     struct server *server;
     uint64_t records;
+    /* The flush of a long record makes copies of it. So on_progress() waits for that flush, when
+     * the log's reader has freed its own copy. */
+    uint64_t long_lsn;
+    int st;
     uint64_t begin_ms, said_ms;
 };
 
@@ -29,6 +35,7 @@ static void finish_some(struct server *server)
     for (unsigned i = 0; i < server->shared.count; i++) {
         executor_finish(&server->shared.threads[i]->owner);
         engine_memory_ahead(server->shared.node->shard[i]->engine);
+        shard_memory_replayed(server->shared.threads[i]);
     }
 }
 
@@ -53,13 +60,16 @@ static int relieve(struct server *server, uint64_t lsn)
 static int on_replay(void *ctx, const struct log_record *record)
 {
     struct recovery *r = ctx;
-    int st = node_replay(r->server->shared.node, record->lsn, record);
+    int st = r->st < 0 ? r->st : node_replay(r->server->shared.node, record->lsn, record);
     bool due = ++r->records % FINISH_EVERY_RECORDS == 0 ||
                record->lsn % FINISH_EVERY_BYTES + record->payload.len >= FINISH_EVERY_BYTES;
     if (st < 0 || !due)
         return st;
     finish_some(r->server);
-    return relieve(r->server, record->lsn);
+    if (record->payload.len < LONG_RECORD_BYTES)
+        return relieve(r->server, record->lsn);
+    r->long_lsn = record->lsn;
+    return 0;
 }
 
 static void on_coming(void *ctx, const struct log_record *record)
@@ -71,6 +81,11 @@ static void on_coming(void *ctx, const struct log_record *record)
 static void on_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
 {
     struct recovery *r = ctx;
+    if (r->long_lsn != 0) {
+        server_memory_tick(r->server);
+        r->st = relieve(r->server, r->long_lsn);
+        r->long_lsn = 0;
+    }
     uint64_t now_ms = os_mono_ms();
     if (now_ms - r->said_ms < PROGRESS_EVERY_MS)
         return;

@@ -138,6 +138,13 @@ void shard_memory_check(struct shard_thread *t)
     trim(t);
 }
 
+void shard_memory_replayed(struct shard_thread *t)
+{
+    if (t->front->settings->cache_memory == 0)
+        engine_cache_yield(t->shard->engine, cold_copies_bytes(t) / t->shared->count);
+    trim(t);
+}
+
 /* If shards race, the shorter write may count until the next long one. */
 void shard_memory_note_large(const struct shard_thread *t, uint64_t bytes)
 {

@@ -40,6 +40,8 @@ void shard_memory_publish(struct shard_thread *t);
 /* Shrinks the cache by what clients use beside their requests (node/shares.h), unless cache-memory
  * is set, and trims the heap. Call before the engine's turn, from check_us on. */
 void shard_memory_check(struct shard_thread *t);
+/* The same between records of a replay, when only flushes need the cache's room. */
+void shard_memory_replayed(struct shard_thread *t);
 
 /* In a cluster, takes back the extra memory of a standalone node. It also shrinks the cache to make
  * room for the copies of large writes, until a minute after the node's last one. Call before the
