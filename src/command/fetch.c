@@ -17,6 +17,9 @@
 #define MANY_ROWS   32
 #define TICKETS_MAX 8192 /* waits for sieves; a search needs about ten */
 #define MEMORY_PART 2    /* of the machine's or control group's memory */
+/* What a round counts whose rows seem half as large again as the cache. Two more fetches follow,
+ * the second with the cache's loans recalled. */
+#define FAR_BEYOND_ROUNDS (FETCH_ROUNDS_MAX / 2 - 1)
 
 struct fetch_key {
     struct fetch_part *part;
@@ -234,7 +237,7 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
 {
     uint64_t memory_bytes = __atomic_load_n(&c->node->large.machine_bytes, __ATOMIC_RELAXED);
     uint64_t bytes = 0;
-    bool beyond_cache = false, overflows = false;
+    bool beyond_cache = false, overflows = false, far_beyond = false;
     bool many = (size_t)c->key_count + c->cold->count > MANY_ROWS;
     for (unsigned shard = 0; *rounds > 0 && shard < c->node->shards; shard++) {
         if (shard != c->shard->id && !call_holds(c, shard))
@@ -248,6 +251,7 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
         bytes += l.bytes;
         beyond_cache |= l.bytes > cache_bytes;
         overflows |= beyond && l.missing > MANY_ROWS;
+        far_beyond |= guess_bytes(l) / 3 * 2 > cache_bytes && l.missing > MANY_ROWS;
     }
     if (beyond_cache && memory_bytes != 0 && bytes > memory_bytes / MEMORY_PART)
         return true;
@@ -258,6 +262,6 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
         return false;
     }
     c->cold->evicted = c->cold->count > 0;
-    *rounds += overflows ? FETCH_OVERFLOW_ROUNDS : 1;
+    *rounds += far_beyond ? FAR_BEYOND_ROUNDS : overflows ? FETCH_OVERFLOW_ROUNDS : 1;
     return *rounds > FETCH_ROUNDS_MAX;
 }

@@ -560,7 +560,11 @@ void serve_fetch(struct serve_item *i, struct group *g)
     /* A read that still misses so many rows is most likely evicting its own. */
     bool overflows =
         i->rounds >= FETCH_OVERFLOW_ROUNDS && f->reach->machine->cold.count > OVERFLOW_ROWS;
-    i->rounds += overflows ? FETCH_OVERFLOW_ROUNDS : 1;
+    struct engine_stats stats;
+    engine_stats(f->shard->engine, &stats);
+    if (i->rounds == 0 || i->evictions != (uint32_t)stats.evictions) /* else it has lost no row */
+        i->rounds += overflows ? FETCH_OVERFLOW_ROUNDS : 1;
+    i->evictions = (uint32_t)stats.evictions;
     if (i->rounds > FETCH_ROUNDS_MAX) {
         serve_refuse(i, FETCH_ROUNDS_TEXT);
         return;
@@ -569,7 +573,7 @@ void serve_fetch(struct serve_item *i, struct group *g)
     i->rows.done = on_rows;
     machine_each_row(f->reach->machine, g, i->request.command, ask_row, i);
     if (i->rows.left == 0)
-        serve_end(i, SERVE_BUSY); /* they are here now: they come and go */
+        serve_block(i, &nobody); /* they are here now. SERVE_BUSY would forget the rounds */
     else
         fetch_ahead(i);
 }

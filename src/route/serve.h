@@ -42,7 +42,8 @@ struct serve_item {
 
     /* serve.c's */
     uint8_t state;
-    unsigned rounds; /* of fetching */
+    unsigned rounds;    /* of fetching */
+    uint32_t evictions; /* the cache's count at the last round, truncated */
     struct serve_batch *batch;
     struct cold_rows rows;
     struct item_scan *scan;
