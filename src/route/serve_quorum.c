@@ -22,7 +22,8 @@
 #define ERROR_BYTES    512
 #define DUE_SPARE_PART 10 /* divides cluster-timeout to give a write's safety margin */
 #define NEWS_WAIT_US   50000
-#define WAVE_PART      16 /* of the budget: the records of one request that are read at a time */
+#define WAVE_PART      16  /* of the budget: the records of one request that are read at a time */
+#define WAVE_MIN_PART  256 /* of the machine: a low maxmemory must not cause timeouts */
 #define COLD_BYTES     (1u << 20) /* assumed of a row on disk */
 #define RECORD_COPIES  3          /* here, and in the messages of two other replicas */
 #define UNREAD_ROUNDS  3          /* after so many fetches a request begins with its row cold */
@@ -73,7 +74,10 @@ static uint64_t record_bytes(const struct serve_item *i, const struct key *key, 
 
 static uint64_t wave_bytes(const struct serve_item *i)
 {
-    return 1 + budget_limit(&i->batch->front->node->large.budget) / WAVE_PART;
+    const struct large *large = &i->batch->front->node->large;
+    uint64_t bytes = 1 + budget_limit(&large->budget) / WAVE_PART;
+    uint64_t least = metrics_read(&large->machine_bytes) / WAVE_MIN_PART;
+    return bytes > least ? bytes : least;
 }
 
 /* --- answers --- */
@@ -690,8 +694,8 @@ static bool waits_for_start(struct serve_item *i, const struct quorum *q)
 }
 
 /* A request that sends or receives whole records waits for room as a long read does.
- * While rows from disk are long or many, a cold one is
- * fetched first, so that its length is known. *ret_bytes gets the memory to count. */
+ * A cold row is fetched first, so that its length is known: always for a write, and for a read
+ * while rows from disk are long or many. *ret_bytes gets the memory to count. */
 static bool waits_for_memory(struct serve_item *i, const struct machine_quorum *command,
                              uint64_t *ret_bytes)
 {
@@ -702,7 +706,7 @@ static bool waits_for_memory(struct serve_item *i, const struct machine_quorum *
         !(command->command->flags & CMD_SIBLINGS))
         return false;
     bool long_rows = budget_fills_quarter(budget, BUDGET_LOADED) || !engine_reads_ahead(e);
-    bool wary = long_rows || budget_is_tight(budget);
+    bool wary = command->write || long_rows || budget_is_tight(budget);
     if (wary && command->key_count == 1 && i->rounds < UNREAD_ROUNDS) {
         i->rows.done = on_rows;
         if (cold_rows_ask(&i->rows, e, &command->keys[0].key)) {
