@@ -275,7 +275,7 @@ void group_need(struct group_apply *apply, const struct key *key)
     }
     rows->done = on_rows;
     apply->missing += cold_rows_ask(rows, g->shard->engine, key);
-    if (unlikely(g->of->keeper == g))
+    if (unlikely(g->of->keeper == g) && !g->work->large.yields_rows)
         engine_fetch_urge(g->shard->engine, key);
 }
 

@@ -47,7 +47,7 @@ static void rows_release(struct group *g)
     }
     if (g->of->keeper == g)
         g->of->keeper = NULL;
-    l->keeps_rows = false;
+    l->keeps_rows = l->yields_rows = false;
     l->rows_index = 0;
 }
 
@@ -56,6 +56,7 @@ static void rows_release(struct group *g)
 void group_rows_awaited(struct group *g)
 {
     struct group_large *l = &g->work->large;
+    struct large_slot *slot = &g->shard->node->large.rows;
     struct engine_stats stats;
     if (g->of->keeper != NULL && g->of->keeper != g) {
         g->of->pressed = g->pressed = true; /* it has asked for nothing, and waits for the keeper */
@@ -69,10 +70,13 @@ void group_rows_awaited(struct group *g)
     } else if (g->of->keeper == NULL && stats.evictions != l->evictions) {
         g->of->keeper = g;
         l->evictions = stats.evictions;
-    } else if (!l->keeps_rows && stats.evictions != l->evictions &&
-               large_slot_take(&g->shard->node->large.rows, 0, g->shard->now_us)) {
-        l->keeps_rows = true;
-        engine_cache_keep(g->shard->engine, true);
+    } else if (l->yields_rows) { /* only a round whose fetches were urged may stop evictions */
+        l->yields_rows = __atomic_load_n(&slot->taken, __ATOMIC_RELAXED);
+    } else if (!l->keeps_rows && stats.evictions != l->evictions) {
+        l->keeps_rows = large_slot_take(slot, 0, g->shard->now_us);
+        l->yields_rows = !l->keeps_rows;
+        if (l->keeps_rows)
+            engine_cache_keep(g->shard->engine, true);
     }
 }
 

@@ -67,6 +67,7 @@ struct group_large {
     uint64_t rows_index;  /* the entry that waits for rows; 0: none */
     uint64_t evictions;   /* the cache's count when that began */
     bool keeps_rows;
+    bool yields_rows; /* another shard has the slot for rows, so the fetches are not urged */
 };
 
 struct group_growth {
