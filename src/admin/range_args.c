@@ -38,8 +38,7 @@ int range_parse(const struct slice *argv, int argc, struct range_args *ret_args)
     return 0;
 }
 
-/* The least bytes above all that begin with the prefix; false: there are none. */
-static bool prefix_end(struct slice prefix, struct buffer *scratch)
+bool prefix_end(struct slice prefix, struct buffer *scratch)
 {
     size_t len = prefix.len;
     while (len > 0 && prefix.data[len - 1] == 0xff)

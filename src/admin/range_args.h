@@ -25,5 +25,8 @@ int range_parse(const struct slice *argv, int argc, struct range_args *ret_args)
 int prefix_parse(const struct slice *argv, int argc, struct buffer *scratch,
                  struct range_args *ret_args);
 
+/* The least bytes above all that begin with the prefix; false: there are none. */
+bool prefix_end(struct slice prefix, struct buffer *scratch);
+
 /* No key can be in it. */
 bool range_is_empty(const struct range_args *args);

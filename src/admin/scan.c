@@ -22,6 +22,7 @@
  * key, value and expiry time. It is a hint, and the client reads what came as a bare key. */
 #include <stdlib.h>
 
+#include "admin/range_args.h"
 #include "base/glob.h"
 #include "base/mem.h"
 #include "base/number.h"
@@ -54,7 +55,8 @@
 #define SPAN_GROWTH         16    /* at most, a batch: the next partitions may be fuller */
 #define VALUES_SPAN_MAX     4 /* partitions at once: each gives its first value, however large */
 #define BATCH_BYTES_MAX     (UINT64_C(64) << 20)
-#define BULK_HEADER_MAX     32 /* $, a length and two line ends */
+#define BULK_HEADER_MAX     32  /* $, a length and two line ends */
+#define PREFIX_BYTES_MAX    256 /* of a pattern, as the bounds of each partition's scan */
 #define ANY_TYPE            (-1)
 #define UNKNOWN_TYPE        256 /* no key has it */
 
@@ -283,10 +285,24 @@ static struct call_scan next_batch(const struct call *c, const struct gather *g)
     return scan;
 }
 
+/* KEYS reads only the keys that begin as its pattern does. The scan borrows *end. */
+static void bound_by_prefix(struct call_scan *scan, struct slice pattern, struct buffer *end)
+{
+    pattern.len = pattern.len < PREFIX_BYTES_MAX ? pattern.len : PREFIX_BYTES_MAX;
+    struct slice prefix = glob_prefix(pattern);
+    if (!scan->has_start) {
+        scan->start = prefix;
+        scan->has_start = prefix.len > 0;
+    }
+    scan->has_end = prefix_end(prefix, end);
+    scan->end = buffer_slice(end);
+}
+
 /* Scans batch after batch. Where call_scan() answers at once, this loop goes on with the next one,
  * not the callback inside it, so the stack stays flat. */
 static void drive(struct call *c)
 {
+    BUFFER_AUTO struct buffer end = {0};
     gather_of(c)->driving = true;
     do {
         struct gather *g = gather_of(c);
@@ -294,6 +310,8 @@ static void drive(struct call *c)
         if (c->front->clustered) /* rows that other nodes send lack the expiry time */
             g->values_bytes = 0;
         struct call_scan scan = next_batch(c, g);
+        if (!g->scan)
+            bound_by_prefix(&scan, g->pattern, &end);
         call_scan(c, &scan, on_rows);
     } while (gather_of(c)->arrived && !gather_of(c)->finished);
     gather_of(c)->driving = false;

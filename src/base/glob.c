@@ -106,3 +106,11 @@ bool glob_is_all(struct slice pattern)
 {
     return pattern.len == 1 && pattern.data[0] == '*';
 }
+
+struct slice glob_prefix(struct slice pattern)
+{
+    size_t len = 0;
+    while (len < pattern.len && memchr("*?[\\", pattern.data[len], 4) == NULL)
+        len++;
+    return slice_make(pattern.data, len);
+}

@@ -18,3 +18,6 @@ bool glob_match_within(struct slice pattern, struct slice text, bool nocase, int
 /* Whether the pattern is just "*", which callers answer without matching (Redis does, so that the
  * empty key is listed too, which a match of "*" against it would deny). */
 bool glob_is_all(struct slice pattern);
+
+/* The pattern up to its first special byte. Every text that matches begins with it. */
+struct slice glob_prefix(struct slice pattern);

@@ -309,18 +309,9 @@ void key_lists_begin(struct key_list *lists, void (*done)(void *owner), void *ow
 
 /* --- reading a list --- */
 
-/* All names that match begin with this. */
-static struct slice prefix_of(struct slice pattern)
-{
-    size_t len = 0;
-    while (len < pattern.len && memchr("*?[\\", pattern.data[len], 4) == NULL)
-        len++;
-    return slice_make(pattern.data, len);
-}
-
 static struct slice start_of(const struct key_query *q)
 {
-    struct slice prefix = prefix_of(q->pattern);
+    struct slice prefix = glob_prefix(q->pattern);
     return slice_compare(q->from, prefix) > 0 ? q->from : prefix;
 }
 
@@ -328,7 +319,7 @@ static void range_set(struct key_list *list, const struct key_query *q)
 {
     struct buffer *end = &list->end;
     buffer_append_slice(&list->from, start_of(q));
-    buffer_append_slice(end, prefix_of(q->pattern));
+    buffer_append_slice(end, glob_prefix(q->pattern));
     while (end->len > 0 && ++end->data[end->len - 1] == 0)
         end->len--;
 }
