@@ -18,16 +18,15 @@
 #include "store/cold_keys.h"
 #include "store/engine_sieve.h"
 
-#define REPLY_MEBIBYTES_MAX 64
-#define COLD_NODES_MAX      8192  /* cold rows that a run requests, and one for each row it read */
-#define REACHED_KEYS_MAX    32768 /* limit of call_reach() in a cluster: each key may need a lock */
-#define GOING_ROUNDS        1024  /* calls of call_going() between two clock reads */
-#define NODE_ROW_BYTES      (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* log overhead of a tree node */
-#define NODE_ENTRY_BYTES    (NODES_KEY_BYTES + 16)                /* the same within a Raft entry */
-#define HELD_PART           64 /* of the machine: elements that are sorted before a tree is built */
-#define KEY_SHOWN_BYTES     64
-#define SIFT_READS_MAX      64  /* inline, of leaves that a search may not need */
-#define TINY_LONG_BYTES     256 /* replaces half of the cache with debug-tiny-nodes */
+#define COLD_NODES_MAX   8192  /* cold rows that a run requests, and one for each row it read */
+#define REACHED_KEYS_MAX 32768 /* limit of call_reach() in a cluster: each key may need a lock */
+#define GOING_ROUNDS     1024  /* calls of call_going() between two clock reads */
+#define NODE_ROW_BYTES   (NODES_KEY_BYTES + SHARD_WRITE_BYTES) /* log overhead of a tree node */
+#define NODE_ENTRY_BYTES (NODES_KEY_BYTES + 16)                /* the same within a Raft entry */
+#define HELD_PART        64 /* of the machine: elements that are sorted before a tree is built */
+#define KEY_SHOWN_BYTES  64
+#define SIFT_READS_MAX   64  /* inline, of leaves that a search may not need */
+#define TINY_LONG_BYTES  256 /* replaces half of the cache with debug-tiny-nodes */
 
 struct shown_key {
     char text[KEY_SHOWN_BYTES + 1];
@@ -702,8 +701,9 @@ static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_
         break;
     case REFUSAL_SORT_BYTES:
         call_refuse(c, limit,
-                    "ERR The command would sort more than %u MiB, and has changed nothing. %s",
-                    (unsigned)(shares_limit(c->node, SHARE_SORTED) >> 20), way_out(c));
+                    "ERR The command would sort more than %u MiB%s, and has changed nothing. %s",
+                    (unsigned)(shares_limit(c->node, SHARE_SORTED) >> 20),
+                    shares_is_lowered(c->node, SHARE_SORTED) ? CALL_MEMORY_NOTE : "", way_out(c));
         break;
     case REFUSAL_SORT_KEYS:
         call_refuse(

@@ -22,8 +22,7 @@ uint64_t call_bulk_write_bytes_max(const struct node *node)
 
 const char *call_write_limit_note(uint64_t bytes_max)
 {
-    return bytes_max < ATOMIC_BYTES_MAX ? " (more memory for the machine or container raises that)"
-                                        : "";
+    return bytes_max < ATOMIC_BYTES_MAX ? CALL_MEMORY_NOTE : "";
 }
 
 /* The limit while a member does not know busy signals, and so misses the heartbeats. */

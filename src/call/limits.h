@@ -6,6 +6,9 @@
 /* The most that a command or transaction may write as one log record. Leaves space for framing. */
 #define ATOMIC_MEBIBYTES_MAX 256
 #define ATOMIC_BYTES_MAX     ((uint64_t)ATOMIC_MEBIBYTES_MAX << 20)
+#define REPLY_MEBIBYTES_MAX  64 /* of a command on collections */
+/* Follows, in an error, a limit that the machine has lowered. */
+#define CALL_MEMORY_NOTE " (more memory for the machine or container raises that)"
 
 /* The same, or weight_bytes_max() if that is lower. */
 uint64_t call_write_bytes_max(const struct node *node);

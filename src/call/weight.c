@@ -8,11 +8,12 @@
 #include "node/node.h"
 #include "types/rdb_bytes.h"
 
-#define MEMORY_PART  8
-#define COMMANDS_MIN 4 /* the weight of a GETSET, in values */
-#define FEW_KEYS     8
-#define RDB_STRING   0
-#define RDB_LZF      0xc3
+#define KEY_WEIGHT_BYTES 256 /* a transaction needs four times as much for each key */
+#define MEMORY_PART      8
+#define COMMANDS_MIN     4 /* the weight of a GETSET, in values */
+#define FEW_KEYS         8
+#define RDB_STRING       0
+#define RDB_LZF          0xc3
 
 static uint64_t larger(uint64_t a, uint64_t b)
 {
@@ -221,6 +222,11 @@ uint64_t weight_bytes_max(const struct node *node)
     if (smallest == 0 && s->source[CONFIG_INDEX_multi_bytes_max] != FROM_DEFAULT)
         part = larger(part, (uint64_t)s->multi_bytes_max);
     return larger(part, COMMANDS_MIN * large_command_bytes_max(node));
+}
+
+uint64_t weight_keys_max(const struct node *node)
+{
+    return weight_bytes_max(node) / KEY_WEIGHT_BYTES;
 }
 
 void weight_refusal(const struct node *node, bool exec, char ret_text[REFUSAL_EXEC_BYTES])

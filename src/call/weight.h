@@ -45,7 +45,9 @@ static inline uint64_t weight_bytes(const struct weight *w)
  * control group, whatever maxmemory is. It has room for any command on one key of the longest value
  * that a cluster takes. UINT64_MAX: the memory is unknown, and nothing is weighed. */
 uint64_t weight_bytes_max(const struct node *node);
-/* The error for what weighs more. `exec`: as the reply to an EXEC. */
+/* The most keys that one request may name across partitions. */
+uint64_t weight_keys_max(const struct node *node);
+/* The error for a request beyond these. `exec`: as the reply to an EXEC. */
 void weight_refusal(const struct node *node, bool exec, char ret_text[REFUSAL_EXEC_BYTES]);
 
 /* --- on a standalone node --- */

@@ -88,7 +88,8 @@ struct front {
     struct list_head paused;         /* sessions that wait for the end of CLIENT PAUSE */
     struct list_head budget_waiters; /* sessions that wait for the budget, oldest first */
     uint64_t budget_moved_us;        /* when that queue began, or last let a session go on */
-    struct list_head doomed;         /* sessions to be closed at the turn's end */
+    uint64_t budget_kept_bytes;   /* of the budget, which did not drain in the last wait for that */
+    struct list_head doomed;      /* sessions to be closed at the turn's end */
     struct list_head forwarded;   /* parts from other shards that wait here until they may write */
     struct list_head outbox;      /* parts (command batches) to be sent to another shard */
     struct list_head spare_parts; /* free list of relay/shards.c */

@@ -141,13 +141,18 @@ static bool fits(const struct budget *b, const struct session_budget *q)
 }
 
 /* An overdraft beyond the ceiling first waits for the memory in flight to drain. That wait is
- * limited, as the sessions that hold it may be further back in the queue. */
+ * limited, as the sessions that hold it may be further back in the queue, or idle in a MULTI.
+ * What has outlasted one wait causes no other. */
 static bool awaits_drain(const struct session *s, uint64_t now_us)
 {
-    const struct large *large = &s->front->node->large;
+    struct front *f = s->front;
+    const struct large *large = &f->node->large;
+    uint64_t used = budget_used(&large->budget);
+    if (used < f->budget_kept_bytes || now_us >= f->budget_moved_us + DRAIN_US)
+        f->budget_kept_bytes = used;
     return !large_is_below_ceiling(large, s->budget.wanted_bytes) &&
-           budget_used(&large->budget) > metrics_read(&large->budget.tight_bytes) &&
-           now_us < s->front->budget_moved_us + DRAIN_US;
+           used > metrics_read(&large->budget.tight_bytes) &&
+           used > f->budget_kept_bytes + large->budget.small_bytes;
 }
 
 /* A call that has a claim goes first, as its end frees memory. */

@@ -5,6 +5,7 @@
 #include "call/call_collection.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "call/limits.h"
 #include "call/refusal.h"
 #include "node/config.h"
 #include "types/dump.h"
@@ -217,9 +218,9 @@ static void dump_collection(struct call *c, const struct record *record)
     if (dump_encode_collection(&out, &k.collection, most))
         reply_bulk(c, buffer_slice(&out));
     else
-        call_refuse(c, REFUSAL_DUMP_BYTES,
-                    "ERR The payload would be longer than %u MiB. Use torc export",
-                    (unsigned)(most >> 20));
+        call_refuse(
+            c, REFUSAL_DUMP_BYTES, "ERR The payload would be longer than %u MiB%s. Use torc export",
+            (unsigned)(most >> 20), most >> 20 < REPLY_MEBIBYTES_MAX ? CALL_MEMORY_NOTE : "");
 }
 
 void cmd_dump(struct call *c)

@@ -56,6 +56,11 @@ uint64_t shares_limit(const struct node *node, enum share share)
     return fraction_of(f, f->of & BY_SHARD ? whole / node->shards : whole);
 }
 
+bool shares_is_lowered(const struct node *node, enum share share)
+{
+    return shares_limit(node, share) < limits[share].most;
+}
+
 void shares_fit_settings(struct settings *s, uint64_t machine_bytes)
 {
     uint64_t maxmemory = (uint64_t)s->maxmemory;

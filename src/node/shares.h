@@ -36,6 +36,7 @@ enum share {
 
 /* The limit in bytes. Where each shard has such a structure, it applies to each. */
 uint64_t shares_limit(const struct node *node, enum share share);
+bool shares_is_lowered(const struct node *node, enum share share); /* more memory would raise it */
 
 /* Lowers the defaults that are too high for this machine. A setting that was given stays. */
 void shares_fit_settings(struct settings *s, uint64_t machine_bytes);

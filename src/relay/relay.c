@@ -42,11 +42,10 @@
 #include "wire/version.h"
 
 /* Gathered at most, before it is sent. */
-#define RELAY_ITEMS_MAX  256
-#define RELAY_BYTES_MAX  (4u << 20)
-#define TXN_KEYS_WEIGHTS 4            /* times weight_bytes_max(): for the keys of a transaction */
-#define UNSEEN_BYTES     (256u << 10) /* expected of a command that this shard has not answered yet */
-#define UNKNOWN_WAIT_US  20000        /* then it is looked again whether the cluster is known */
+#define RELAY_ITEMS_MAX 256
+#define RELAY_BYTES_MAX (4u << 20)
+#define UNSEEN_BYTES    (256u << 10) /* expected of a command that this shard has not answered yet */
+#define UNKNOWN_WAIT_US 20000        /* then it is looked again whether the cluster is known */
 
 static const struct gather_ops gather_ops;
 
@@ -217,7 +216,9 @@ static bool awaits_budget(struct session *s, const struct call *c)
 
 enum verdict relay_gathered(struct relay *y, const struct call *c)
 {
-    y->expected_bytes += expected_bytes(c) + (y->txn != NULL ? txn_expected_bytes(c->front) : 0);
+    y->expected_bytes += expected_bytes(c);
+    if (y->txn != NULL)
+        y->expected_bytes += txn_expected_bytes(c->front) + TXN_KEY_BYTES * (uint64_t)c->key_count;
     y->gather.full |= route_count(y->route) >= RELAY_ITEMS_MAX ||
                       route_bytes(y->route) >= RELAY_BYTES_MAX ||
                       y->expected_bytes >= c->front->part_bytes;
@@ -474,7 +475,7 @@ enum verdict relay_txn(struct session *s, struct call *c)
     if (gather_first(s) || session_budget_delays(s, key_bytes + txn_expected_bytes(s->front)))
         return VERDICT_PARKED;
     c->reply = &s->reply;
-    if (unlikely(key_bytes / TXN_KEYS_WEIGHTS > weight_bytes_max(c->node))) {
+    if (unlikely((uint64_t)c->key_count > weight_keys_max(c->node))) {
         char text[REFUSAL_EXEC_BYTES];
         weight_refusal(c->node, false, text);
         reply_error(c, "%s", text);

@@ -1,6 +1,7 @@
 /* A transaction in a cluster: whether the queued commands run on this node, in one group or in
  * several, and their encoding for machine/machine.h. */
 #include "call/db_number.h"
+#include "call/weight.h"
 #include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
 #include "command/atomic/multi_private.h"
@@ -65,7 +66,8 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
 {
     const struct multi *m = s->multi;
     int at = -1;
-    bool one = true, declared = false;
+    bool one = true;
+    uint64_t keys = 0;
     if (m->spoiled)
         return MULTI_HOME;
     unsigned partitions = c->node->partitions;
@@ -89,13 +91,18 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
         command_foreach_key (k, q->command, q->argv, q->argc) {
             struct key key = machine_key_make(c->node, spaces, selected.db, q->argv[k.at]);
             one &= only_one(&at, key.partition);
-            declared = true;
+            keys++;
         }
     }
     if (m->bytes + s->watch_bytes > large_command_bytes_max(c->node))
         return refuse(s, c, "EXECABORT Transaction discarded because it is longer than %s",
                       "cluster-command-bytes-max");
-    if (m->scripts && !declared)
+    if (!one && keys > weight_keys_max(c->node)) {
+        char text[REFUSAL_EXEC_BYTES];
+        weight_refusal(c->node, true, text);
+        return refuse(s, c, "%s", text);
+    }
+    if (m->scripts && keys == 0)
         return MULTI_GROUPS; /* the scripts' keys are not known yet */
     if (at < 0)
         return MULTI_HOME;

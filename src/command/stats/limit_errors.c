@@ -51,6 +51,8 @@ static const struct {
     {REFUSED_CACHE, "the keys of this command don't fit in memory *"},
     {REFUSED_MEMORY, "the *values that it reads and writes need more memory *"},
     {REFUSED_MEMORY, "The command would write more than * (more memory for *"},
+    {REFUSED_MEMORY, "The command would sort more than * (more memory for *"},
+    {REFUSED_MEMORY, "The payload would be longer than * (more memory for *"},
     {REFUSED_MEMORY, "it may write more than * (more memory for *"},
     {REFUSED_MEMORY, "the script writes more than * (more memory for *"},
     {REFUSED_ARGUMENTS, "Protocol error: invalid multibulk length"},

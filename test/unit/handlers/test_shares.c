@@ -218,7 +218,7 @@ static void test_one_command(void **state)
     for (unsigned i = 0; i < 150; i++)
         ask_names(client, "MSET", "", "");
     const char *const commands[][2] = {{"LCS a a LEN", "Insufficient memory"},
-                                       {"SORT l ALPHA", "would sort more than 1 MiB"}};
+                                       {"SORT l ALPHA", "would sort more than 1 MiB (more memory"}};
     for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
         set_memory(16 * MIB, 1024 * MIB);
         assert_false(contains(ask(client, commands[i][0]), "-ERR"));
