@@ -215,6 +215,8 @@ int server_recover(struct server *server, char error[CONFIG_ERROR_BYTES])
         return st;
     }
     st = log_open(server->dir.log_disk, &options, &callbacks, &report, &log);
+    if (st == 0 && (st = recovery.st) < 0)
+        log_free(log);
     if (st < 0) {
         describe_failure(server, st, &report, error);
         return st;
