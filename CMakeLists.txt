@@ -105,6 +105,8 @@ torc_library(raft DEPS torc_wire torc_base)
 torc_library(member DEPS torc_wire torc_base)
 torc_library(replica DEPS torc_ring torc_store torc_wire torc_base)
 torc_library(script DEPS torc_base ${LUA_STATIC} m)
+# For string_hash.c. Only Lua refers to it, which the linker reads later: hence --undefined.
+target_link_options(torc_script INTERFACE LINKER:--wrap=luaS_newlstr,--undefined=__wrap_luaS_newlstr)
 torc_library(types DEPS torc_base m)
 torc_library(etcd DEPS torc_types torc_base ${PROTOBUF_C_STATIC})
 torc_library(node DEPS torc_ring torc_store torc_wire torc_base)
