@@ -28,6 +28,8 @@ struct session_host_ops {
     /* If the client has closed the connection or its sending side, also behind input that was not
      * read yet: the time since its last bytes arrived. Else 0. Rarely called. NULL: not known. */
     uint64_t (*left_us)(void *host);
+    /* Whether the client can't get a reply any more. Rarely called. NULL: not known. */
+    bool (*gone)(void *host);
     /* There is something to send, though nothing was executed: a message that it is subscribed to.
      * From front_turn_end(). NULL: wake() is called. */
     void (*output)(void *host);

@@ -469,6 +469,7 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
         .caller = w->caller,
     };
     int first;
+    part->script.client_gone = &w->gone;
     f->key_count = 0;
     f->keys_of = NULL;
     dispatch_keys(f, c.command, c.argv, c.argc, c.db, &first, &c.key_count);

@@ -5,6 +5,7 @@
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -85,6 +86,12 @@ static void hasten_keepalive(int fd)
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &short_s, sizeof(short_s));
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &short_s, sizeof(short_s));
+}
+
+bool peer_has_closed(int fd)
+{
+    struct pollfd p = {.fd = fd, .events = POLLRDHUP};
+    return poll(&p, 1, 0) == 1 && ((p.revents & POLLHUP) || holder_of_peer(fd) == HOLDER_NONE);
 }
 
 bool peer_is_gone(int fd)

@@ -18,3 +18,5 @@ bool peer_sent_no_more(const struct loop_socket *socket);
 /* Call only while no output is pending, and a reset would lose nothing. If this returns false, the
  * reset may follow. Never blocks. */
 bool peer_is_gone(int fd);
+/* Whether a reset or a local close has come, even if the loop has not seen it. Sends no probes. */
+bool peer_has_closed(int fd);

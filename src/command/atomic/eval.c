@@ -16,6 +16,7 @@
  * runs and as 0 in others, since either guess ends some scripts early. This limits the 0s per
  * run. */
 #define GUESSES_MAX 4096
+#define UNWANTED_TEXT "ERR The script was stopped, as its client has gone"
 #define WRITES_TEXT "ERR the script writes more than %u MiB at once%s"
 #define WRITES_ARGS(c)                                 \
     (unsigned)(call_write_bytes_max((c)->node) >> 20), \
@@ -236,12 +237,16 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     uint64_t begin_ns = eval_host.now_ns(&context);
     context.begin_ns = begin_ns - *spent_ns;
     context.run_begin_ns = begin_ns;
+    if ((kind & EVAL_READ_ONLY) && c->script != NULL && !c->in_exec)
+        context.look_ns = begin_ns + EVAL_LOOK_NS;
     buffer_clear(&e->log);
     audit_calls_clear(&e->audited);
     notices_clear(&e->notices);
     e->notices.classes = c->notices != NULL ? c->notices->classes : 0;
     buffer_clear(&e->unavailable);
-    st = judge_end(c, e, rows, script_run(context.script, &run, &e->reply));
+    st = script_run(context.script, &run, &e->reply);
+    st = context.unwanted ? refuse(e, rows, REFUSAL_SCRIPT_TIME, UNWANTED_TEXT)
+                          : judge_end(c, e, rows, st);
     uint64_t took_ns = eval_host.now_ns(&context) - begin_ns;
     *spent_ns += took_ns;
     if (spent_ns != &rows->place.spent_ns) /* else the caller counts it */

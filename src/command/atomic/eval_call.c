@@ -9,6 +9,7 @@
 #include "command/atomic/eval_private.h"
 #include "command/dispatch.h"
 #include "command/pubsub/pubsub.h"
+#include "command/session_state.h"
 #include "command/tracking/tracker.h"
 #include "ring/slot.h"
 
@@ -19,10 +20,27 @@
 #define LEARN_TIMES 3
 #define NOT_ALLOWED "ERR This Redis command is not allowed from script"
 
+static bool client_is_gone(const struct call *c)
+{
+    const struct session *s = c->session;
+    if (s != NULL)
+        return s->ops->gone != NULL && s->ops->gone(s->host);
+    return c->script->client_gone != NULL &&
+           __atomic_load_n(c->script->client_gone, __ATOMIC_RELAXED);
+}
+
+/* Even a script that calls nothing comes here, so this also stops one whose client has gone. */
 static uint64_t now_ns(void *context)
 {
-    const struct eval_run *run = context;
-    return front_now_us(run->eval->front) * 1000;
+    struct eval_run *run = context;
+    uint64_t ns = front_now_us(run->eval->front) * 1000;
+    if (unlikely(run->look_ns != 0 && ns >= run->look_ns)) {
+        run->look_ns = ns + EVAL_LOOK_NS;
+        run->unwanted |= client_is_gone(run->rows->outer);
+        if (run->unwanted)
+            script_hurry(run->script, 0);
+    }
+    return ns;
 }
 
 static uint64_t ran_ns(void *context)
