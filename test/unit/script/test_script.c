@@ -268,6 +268,46 @@ static void test_too_deep(void **state)
     world_close(&w);
 }
 
+/* Keys with one hash are visited in an order that does not depend on their bytes. */
+static void test_every_byte_is_hashed(void **state)
+{
+    struct world w;
+    world_open(&w);
+    world_expect(
+        &w,
+        "local function order(len, at, first) local t, all = {}, '' "
+        "  for i = 1, 30 do "
+        "    t[('x'):rep(at - 1) .. string.char(first + i) .. ('x'):rep(len - at)] = i end "
+        "  for _, i in pairs(t) do all = all .. i end return all end "
+        "for _, len in ipairs{32, 100, 1024, 1025, 9000} do "
+        "  for _, at in ipairs{1, 2, 17, len - 1, len} do "
+        "    if order(len, at, 0) == order(len, at, 77) then return {len, at} end end end",
+        0, "$-1\r\n");
+    world_close(&w);
+}
+
+/* Lua compares strings by address. Half of these are garbage when they are made again. */
+static void test_long_strings_stay_unique(void **state)
+{
+    static const char text[] =
+        "local kept, pad = {}, ('x'):rep(40) "
+        "for round = 1, 30 do local new = {} "
+        "  for i = 1, 2000 do new[i] = pad .. i .. pad end "
+        "  for i = 1, 2000 do assert(new[i] == pad .. i .. pad) end "
+        "  for i = 1, 2000, 2 do kept[new[i]] = (kept[new[i]] or 0) + 1 end end "
+        "for _, rounds in pairs(kept) do assert(rounds == 30) end return 1";
+    BUFFER_AUTO struct buffer reply = {0};
+    struct world w;
+    world_open(&w);
+    w.look_ns = 0;
+    for (w.memory.bytes_max = 100000; world_run(&w, slice_str(text), &reply) == ST_NOMEM;)
+        w.memory.bytes_max += 30000;
+    assert_true(w.memory.bytes_max > 100000);
+    w.memory.bytes_max = 64 << 20;
+    world_expect(&w, text, 0, ":1\r\n");
+    world_close(&w);
+}
+
 static void test_sha1(void **state)
 {
     static const struct {
@@ -302,6 +342,8 @@ int main(void)
         cmocka_unit_test(test_hurry),
         cmocka_unit_test(test_full_coroutines),
         cmocka_unit_test(test_too_deep),
+        cmocka_unit_test(test_every_byte_is_hashed),
+        cmocka_unit_test(test_long_strings_stay_unique),
         cmocka_unit_test(test_sha1),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
