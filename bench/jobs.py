@@ -3,6 +3,7 @@ import contextlib
 import functools
 import os
 import pathlib
+import random
 import shutil
 import signal
 import subprocess
@@ -20,6 +21,9 @@ AT_ONCE = 50  # the concurrency of the producer and of the worker
 BACKLOG = 200  # the limit on submitted but unfinished jobs
 JOB = b"%0100d\n"
 HOME_DB = 1  # gets PARTITIONS 1
+LISTED_JOBS = 20_000
+SIMILAR_JOB = '{"class":"Newsletter","queue":"mail","user":%06d,"lang":"en","text":"' + "Our autumn offers are here. " * 14 + '"}'
+READ_JOBS = "return #redis.call('LRANGE', KEYS[1], 0, -1)"
 
 Commands = tuple[list[str], list[str]]  # of the producer and of the worker
 
@@ -126,3 +130,24 @@ def three_nodes(plan: Plan) -> Result:
         wait_until("a database of one partition", lambda: ask(torc.ports[0], f"KEYSPACE ALTER {HOME_DB} PARTITIONS 1 FLUSH"))
         return compare(plan, {"Torc, `PARTITIONS 1`": (torc, HOME_DB), "Torc, spread keys": (torc, 0),
                               **{other.name: (other, 0) for other in others}})
+
+
+def read_jobs(plan: Plan, server: Server, key: str) -> Figures:
+    count, began = 0, time.monotonic()
+    while count == 0 or time.monotonic() < began + min(1, plan.round_s()):
+        count += int(ask(server.ports[0], f'EVAL "{READ_JOBS}" 1 {key}')[0])
+    return {"requests": count, "per_s": count / (time.monotonic() - began)}
+
+
+def in_scripts(plan: Plan) -> Result:
+    similar = [SIMILAR_JOB % n for n in range(plan.size(LISTED_JOBS))]
+    lists = {"similar": similar, "random": [random.randbytes(len(job)).hex()[:len(job)] for job in similar]}
+    cases = []
+    with running(Torc(plan.programs), plan.others(*NO_REWRITE)) as servers:
+        for key, values in lists.items():
+            for server in servers:
+                ask(server.ports[0], *(f"RPUSH {key} '{value}'" for value in values))
+                server.settle()
+            cases.append(alternate(plan, f"{key} jobs", f"1 {key}", {
+                one.name: (one, functools.partial(read_jobs, plan, one, key)) for one in servers}, plan.rounds()))
+    return {"common": "", "cases": cases, "jobs": len(similar), "job_bytes": len(similar[0]), "script": READ_JOBS}

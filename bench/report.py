@@ -238,6 +238,12 @@ def queues(part: Result) -> Blocks:
             *jobs(part)]
 
 
+def similar_jobs(part: Result) -> Blocks:
+    return [text(f"""`EVAL "{part['script']}"` reads {part['jobs']:,} jobs of {part['job_bytes']} bytes. Similar jobs differ only in
+                 one number. Rates and CPU times count jobs."""),
+            *comparison(part, None)]
+
+
 def cluster_queues(part: Result) -> Blocks:
     return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](queues.md) and in a
                  default one. All clients connect to one node, which need not be the leader. The others are single servers with
@@ -372,7 +378,8 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "trees": ("Pipelined writes of collections", trees), "beyond": ("Beyond memory", beyond_memory),
     "large": ("One large key", large_key), "queues": ("Job queues", queues),
-    "cluster-queues": ("Job queues on three nodes", cluster_queues), "one-redis": ("Three nodes as one Redis", one_redis),
+    "cluster-queues": ("Job queues on three nodes", cluster_queues), "similar-jobs": ("Similar jobs in a script", similar_jobs),
+    "one-redis": ("Three nodes as one Redis", one_redis),
     "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
