@@ -407,8 +407,9 @@ static void reply_unreadable(struct call *c, int st, const struct shown_key *key
                     key->text);
         return;
     }
-    log_event(LOG_ERROR, "collection_damaged", "db=%u key=%s node=%" PRIu64, c->db, key->text,
-              node);
+    if (c->place == NULL || !c->place->scouts)
+        log_event(LOG_ERROR, "collection_damaged", "db=%u key=%s node=%" PRIu64, c->db, key->text,
+                  node);
     call_refuse(c, REFUSAL_UNREADABLE,
                 "ERR The collection '%s' is damaged. Restore it from a backup, or DEL it",
                 key->text);

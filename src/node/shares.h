@@ -20,6 +20,7 @@ enum share {
     SHARE_TRACKING_STAGES, /* of all clients that track */
     SHARE_EVAL_TEXTS,      /* the texts that may be evicted */
     SHARE_COMPILED_SCRIPTS,
+    SHARE_TXN_HINTS,
     SHARE_PUBSUB_QUEUE,
     SHARE_PUBSUB_EVENTS,
     SHARE_PUBSUB_BACKLOG,

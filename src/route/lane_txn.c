@@ -55,6 +55,7 @@ static bool share_add(struct lane_txn *t, struct share *s, struct serve_item *i,
         .version = o->version,
         .conditions = o->conditions,
         .commands = o->commands,
+        .retried = i->lane.alone,
         .caller = caller_copy(lane_request_caller(t->front, q, &caller)),
     };
     buffer_append(&s->requests, &request, sizeof(request));

@@ -18,6 +18,7 @@
 #include "command/front_state.h"
 #include "command/unconfirmed.h"
 #include "group/groups.h"
+#include "node/shares.h"
 #include "node/timing.h"
 #include "route/backup_images.h"
 #include "route/lane.h"
@@ -39,6 +40,7 @@
 #include "route/serve_wait.h"
 #include "route/tracking_nodes.h"
 #include "route/txn.h"
+#include "route/txn_hints.h"
 #include "store/engine_keyspaces.h"
 #include "wire/version.h"
 
@@ -115,6 +117,7 @@ static void on_sweep(struct env_timer *timer)
         if (f->shard->id == 0)
             sentinel_announce(f, &r->sentinel);
     }
+    txn_hints_trim(r->hints, shares_limit(f->node, SHARE_TXN_HINTS), now_us);
     long_replies_trim(r->long_replies, now_us);
     env->ops->timer(env, &r->sweep_timer, timing_next_us(now_us, REACH_TXN_SWEEP_US));
 }
@@ -159,6 +162,7 @@ static struct reach *reach_create(struct front *f)
     r->peers = map64_create(f->node->hash_seed);
     r->lanes = map64_create(f->node->hash_seed);
     r->lane_txns = map64_create(f->node->hash_seed);
+    r->hints = txn_hints_create();
     r->long_replies = long_replies_create(f->node->hash_seed);
     CHECK(machine_create(f->shard, &r->machine) == 0);
     /* Above all ids of earlier lives: fewer rpcs than stamps are made in a millisecond. */
@@ -185,6 +189,7 @@ void reach_free(struct front *f)
     lane_free_all(r);
     lane_txn_free_all(r);
     txn_free_all(r);
+    txn_hints_free(r->hints);
     script_nodes_free(r);
     retire_free(r);
     reshard_free(r);

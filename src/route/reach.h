@@ -140,13 +140,14 @@ struct reach {
     uint64_t txn_bytes;        /* the memory that recent ones have needed (txn_room.c) */
     struct map64 *lanes;       /* lane.c's */
     struct map64 *lane_txns;   /* lane_txn.c's */
-    struct list_head tails;    /* struct txn_tail: decided, being resolved */
-    struct list_head pushes;   /* struct txn_push */
-    struct list_head blocked;  /* struct serve_item: of this shard's groups, wait for locks */
-    struct reach_part *parts;  /* by place */
-    struct sweep *sweep;       /* txn_push.c's */
-    struct retire *retire;     /* retire.c's */
-    struct reshard *reshard;   /* reshard.c's; NULL until WIRE_FEATURE_RESHARD is on */
+    struct txn_hints *hints;
+    struct list_head tails;   /* struct txn_tail: decided, being resolved */
+    struct list_head pushes;  /* struct txn_push */
+    struct list_head blocked; /* struct serve_item: of this shard's groups, wait for locks */
+    struct reach_part *parts; /* by place */
+    struct sweep *sweep;      /* txn_push.c's */
+    struct retire *retire;    /* retire.c's */
+    struct reshard *reshard;  /* reshard.c's; NULL until WIRE_FEATURE_RESHARD is on */
     enum reshard_step reshard_step;
     struct list_head stills; /* serve_backup.c's: leaders of this shard that stand still */
     struct long_replies *long_replies;

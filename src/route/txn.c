@@ -57,8 +57,10 @@ static void settle(struct txn *t, enum txn_outcome outcome)
 /* Nothing undoes it any more: subscribers hear of it. */
 void txn_settle_done(struct txn *t)
 {
-    if (!t->settled)
+    if (!t->settled) {
         notices_send(t->front, &t->overlay.notices, 0);
+        txn_overlay_remember(&t->overlay);
+    }
     settle(t, TXN_DONE);
 }
 
@@ -841,6 +843,8 @@ void txn_start(struct txn *t)
         return;
     if (!t->blind) {
         txn_overlay_forget(&t->overlay);
+        if (!refused && t->tries == t->conflicts && t->conflicts <= SHARED_CONFLICTS_MAX)
+            txn_overlay_scout(&t->overlay, hlc_wall_ms(t->time)); /* else a hint may be at fault */
         t->time = 0; /* the partitions', as they answer */
         t->clock = (struct txn_clock){0};
     }

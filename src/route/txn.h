@@ -63,7 +63,8 @@ void txn_free(struct txn *t);
 /* Its conditions and commands are those of requests that have nothing to do with one another. It
  * takes the buffer of struct txn_request over, and their callers. Only the first requests may be
  * carried out, at least one: the result says which (txn_overlay_share()). If it fails for what may
- * be the fault of one of several, txn_apart() says so, and nothing was carried out. */
+ * be the fault of one of several, or of a hint, txn_apart() says so, and nothing was carried out.
+ */
 void txn_set_shared(struct txn *t, struct buffer *requests);
 /* The time of reruns moves its deadline, but not beyond the earliest time given here: then the
  * sender of a request gives up. */

@@ -189,7 +189,7 @@ bool txn_rehomed(const struct txn *t)
 
 bool txn_apart(const struct txn *t)
 {
-    return t->apart && t->requests.len > sizeof(struct txn_request);
+    return t->apart && (t->requests.len > sizeof(struct txn_request) || t->overlay.scouted);
 }
 
 void txn_free(struct txn *t)

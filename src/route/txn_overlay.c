@@ -8,18 +8,24 @@
 #include "base/planted.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "call/limits.h"
 #include "call/weight.h"
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
 #include "command/front_state.h"
 #include "machine/machine_item.h"
+#include "node/shares.h"
+#include "route/reach.h"
+#include "route/txn_hints.h"
 #include "types/nodes.h"
 
 #define NODE_BYTES_MAX       (UINT64_C(128) << 20)
-#define DESCEND_US_MIN       10000 /* for each request; shorter reruns read no subtrees */
-#define DESCEND_BYTES_PER_US 100   /* about the speed of reading nodes */
-#define TINY_DESCEND_BYTES   1024  /* with debug-tiny-nodes, after reruns of any length */
+#define DESCEND_US_MIN       10000    /* for each request; shorter reruns read no subtrees */
+#define DESCEND_BYTES_PER_US 100      /* about the speed of reading nodes */
+#define TINY_DESCEND_BYTES   1024     /* with debug-tiny-nodes, after reruns of any length */
+#define SCOUT_NS             10000000 /* for each command */
+#define SCOUT_ROWS_MAX       4096
 
 /* --- rows --- */
 
@@ -87,6 +93,7 @@ static void row_free(struct txn_row *row)
 {
     if (row->copied)
         free((void *)row->key.bytes.data);
+    free((void *)row->record.value.data);
     free(row);
 }
 
@@ -119,26 +126,48 @@ void txn_overlay_know(struct txn_overlay *o, struct txn_row *row, const struct r
         buffer_append(&o->arrived, &row, sizeof(row));
 }
 
-/* Keys stay, so that the next try locks them at once. Nodes are found again from their heads. */
-void txn_overlay_forget(struct txn_overlay *o)
+static void rows_drop(struct txn_overlay *o, bool (*drops)(const struct txn_row *row))
 {
     struct txn_row **rows = (struct txn_row **)(void *)o->rows.data;
     unsigned kept = 0;
     for (unsigned i = 0; i < txn_overlay_count(o); i++) {
         struct txn_row *row = rows[i];
-        free((void *)row->record.value.data);
-        row->record = (struct record){0};
-        row->known = row->locked = false;
-        if (row->node) {
-            map_remove(o->by_name, name_of(o, row->key.keyspace, row->key.bytes));
-            row_free(row);
-        } else {
+        if (!drops(row)) {
             rows[kept++] = row;
+            continue;
         }
+        *(row->node ? &o->node_bytes : &o->key_bytes) -= row->record.value.len;
+        map_remove(o->by_name, name_of(o, row->key.keyspace, row->key.bytes));
+        row_free(row);
     }
     o->rows.len = kept * sizeof(*rows);
     buffer_clear(&o->arrived);
+}
+
+static bool is_of_one_attempt(const struct txn_row *row)
+{
+    return row->node || row->scouted;
+}
+
+/* After a RENAME, the lock of the hinted key no longer guards the nodes that the hint leads to. So
+ * these may change before a later round locks their new key. */
+static bool may_be_unguarded(const struct txn_row *row)
+{
+    return row->node && row->scouted && !PLANTED(txn_node_scouted_kept);
+}
+
+/* Keys stay, so that the next try locks them at once. Nodes are found again from their heads. */
+void txn_overlay_forget(struct txn_overlay *o)
+{
+    rows_drop(o, is_of_one_attempt);
+    for (unsigned i = 0; i < txn_overlay_count(o); i++) {
+        struct txn_row *row = txn_overlay_row(o, i);
+        free((void *)row->record.value.data);
+        row->record = (struct record){0};
+        row->known = row->locked = false;
+    }
     o->node_bytes = o->key_bytes = o->reruns.ahead_bytes = 0;
+    o->scouted = false;
     o->typed = false;
     o->features = 0;
     overlay_clear(o->writes);
@@ -319,7 +348,8 @@ bool txn_overlay_descend(struct txn_overlay *o)
     unsigned rows = txn_overlay_count(o);
     uint64_t bytes_max = descend_bytes_max(o);
     for (size_t i = 0; bytes_max > 0 && i < o->arrived.len / sizeof(*arrived); i++)
-        children_add(o, arrived[i], bytes_max);
+        if (!arrived[i]->scouted)
+            children_add(o, arrived[i], bytes_max);
     buffer_clear(&o->arrived);
     rows_sort(o, rows);
     return txn_overlay_count(o) > rows;
@@ -333,6 +363,7 @@ struct run {
     uint64_t now_ms;
     struct prng random;
     struct reader conditions, commands; /* those that come next */
+    uint64_t hits, misses;              /* the shard's counters before the run */
     bool missed;
     bool stopped; /* no further command runs */
 };
@@ -360,9 +391,11 @@ static int below_read(struct overlay_rows *rows, const struct key *key, struct r
 static int below_read_node(struct overlay_rows *rows, const struct key *key,
                            struct record *ret_record)
 {
-    const struct txn_row *row = row_find(overlay_of(rows), key);
+    struct txn_row *row = row_find(overlay_of(rows), key);
     if (row == NULL)
         node_add(overlay_of(rows), key);
+    else
+        row->scouted = false;
     return row_read(rows, row, ret_record);
 }
 
@@ -396,7 +429,7 @@ static const char *below_key(struct overlay_rows *rows, unsigned db, struct slic
 static int below_list(struct overlay_rows *rows, const struct key_query *query,
                       struct key_page *ret_page)
 {
-    overlay_of(rows)->lists |= !rows->missed;
+    overlay_of(rows)->lists |= !rows->missed && !rows->place.scouts;
     return ST_DENIED;
 }
 
@@ -586,6 +619,11 @@ static void writes_note(struct txn_overlay *o)
     }
 }
 
+static struct shard_metrics *metrics_of(const struct txn_overlay *o)
+{
+    return &o->front->node->metrics[o->front->shard->id];
+}
+
 static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_run)
 {
     struct machine *m = o->machine;
@@ -610,6 +648,8 @@ static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_ru
         .overlay = o,
         .now_ms = now_ms,
         .random = o->random,
+        .hits = metrics_of(o)->keyspace_hits,
+        .misses = metrics_of(o)->keyspace_misses,
         .conditions = o->opened.rest,
         .commands = o->opened.rest,
     };
@@ -617,11 +657,16 @@ static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_ru
         CHECK(machine_next_condition(&ret_run->commands, &condition)); /* opened before */
 }
 
+/* What a discarded run has read counts when it runs again. */
+static void run_uncount(const struct run *run)
+{
+    struct shard_metrics *m = metrics_of(run->overlay);
+    metrics_sub(&m->keyspace_hits, m->keyspace_hits - run->hits);
+    metrics_sub(&m->keyspace_misses, m->keyspace_misses - run->misses);
+}
+
 bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *result)
 {
-    const struct shard *s = o->machine->shard;
-    struct shard_metrics *m = &s->node->metrics[s->id];
-    uint64_t hits = m->keyspace_hits, misses = m->keyspace_misses;
     unsigned rows = txn_overlay_count(o);
     const struct txn_request whole = {.op = o->opened.op,
                                       .version = o->opened.version,
@@ -636,12 +681,130 @@ bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *resu
     if (run.missed)
         o->refusal[0] = '\0'; /* its rows were made up */
     bool done = !run.missed && !run.stopped;
-    if (!done) { /* what it has read counts when it runs again */
-        metrics_sub(&m->keyspace_hits, m->keyspace_hits - hits);
-        metrics_sub(&m->keyspace_misses, m->keyspace_misses - misses);
-    } else {
+    if (done)
         writes_note(o);
-    }
+    else
+        run_uncount(&run);
     rows_sort(o, rows);
+    if (!done && o->scouted)
+        rows_drop(o, may_be_unguarded);
     return done;
+}
+
+/* --- scouting --- */
+
+static const struct record *hint_of(const struct txn_overlay *o, const struct key *key)
+{
+    return txn_hints_get(o->front->reach->hints, key);
+}
+
+/* A key without a hint is taken as absent, as that of a new job is. */
+static int hinted_read(struct overlay_rows *rows, const struct key *key, struct record *ret_record)
+{
+    const struct record *hint = hint_of(overlay_of(rows), key);
+    if (hint == NULL)
+        return ST_NOTFOUND;
+    *ret_record = *hint;
+    return 0;
+}
+
+static bool scout_adds(struct txn_overlay *o, const struct key *key)
+{
+    return txn_overlay_count(o) < SCOUT_ROWS_MAX && row_find(o, key) == NULL;
+}
+
+static int hinted_read_node(struct overlay_rows *rows, const struct key *key,
+                            struct record *ret_record)
+{
+    struct txn_overlay *o = overlay_of(rows);
+    int st = hinted_read(rows, key, ret_record);
+    rows->missed |= st != 0;
+    if (!scout_adds(o, key))
+        return st;
+    struct txn_row *row = node_add(o, key);
+    row->scouted = true;
+    if (st == 0 && PLANTED(txn_hint_known))
+        txn_overlay_know(o, row, ret_record);
+    return st;
+}
+
+static void hinted_reach(struct overlay_rows *rows, unsigned db, const struct key *key)
+{
+    if (scout_adds(overlay_of(rows), key))
+        row_add(overlay_of(rows), db, key)->scouted = true;
+}
+
+static const struct overlay_below hinted_rows = {
+    .read = hinted_read,
+    .read_node = hinted_read_node,
+    .reach = hinted_reach,
+    .key = below_key,
+    .list = below_list,
+};
+
+/* Its conditions are taken to hold. Returns false if the run has reached a limit. */
+static bool scout_request(struct run *run, const struct txn_request *q, struct run_clock *clock)
+{
+    struct txn_overlay *o = run->overlay;
+    const struct call c = {.node = o->front->node, .shard = o->front->shard};
+    uint64_t ns_max = call_time_ns_max(&c, true);
+    CHECK(q->caller == NULL || q->caller->reader == 0); /* a lane tracks no reads */
+    run->rows.ahead =
+        (struct tree_ahead){.bytes = &o->reruns.ahead_bytes, .bytes_max = TXN_SHARED_BYTES};
+    for (uint32_t n = 0; n < q->commands; n++) {
+        run->rows.place.spent_ns = ns_max > SCOUT_NS ? ns_max - SCOUT_NS : 0;
+        run_command(run, q->caller);
+        machine_reply_drop(o->machine);
+        if (run_clock_past(clock, TXN_SHARED_US) || overlay_bytes(o->writes) >= TXN_SHARED_BYTES)
+            return false;
+    }
+    return true;
+}
+
+static bool has_hints(const struct txn_overlay *o)
+{
+    for (unsigned i = 0; i < txn_overlay_count(o); i++)
+        if (hint_of(o, &txn_overlay_row(o, i)->key) != NULL)
+            return true;
+    return false;
+}
+
+void txn_overlay_scout(struct txn_overlay *o, uint64_t now_ms)
+{
+    if (o->shared == NULL || !o->asks || o->shared[0].retried || !has_hints(o))
+        return;
+    unsigned rows = txn_overlay_count(o);
+    struct run_clock clock = run_clock_make(o->front, true);
+    struct run run;
+    run_begin(o, now_ms, &run);
+    run.rows.below = &hinted_rows;
+    run.rows.place.scouts = run.rows.repeats = true;
+    for (unsigned n = 0; n < o->requests && scout_request(&run, &o->shared[n], &clock); n++)
+        continue;
+    run_uncount(&run);
+    eval_count_ns(o->front, (front_now_us(o->front) - clock.begin_us) * 1000);
+    overlay_clear(o->writes);
+    o->scouted = txn_overlay_count(o) > rows;
+    rows_sort(o, rows);
+}
+
+/* Commands that use only their declared keys gain nothing by scouting, so they add no hints. */
+void txn_overlay_remember(const struct txn_overlay *o)
+{
+    if (o->shared == NULL || !o->asks)
+        return;
+    struct txn_hints *hints = o->front->reach->hints;
+    uint64_t bytes_max = shares_limit(o->front->node, SHARE_TXN_HINTS);
+    bool adds = false;
+    for (unsigned i = 0; i < txn_overlay_count(o) && !adds; i++)
+        adds = txn_overlay_row(o, i)->added;
+    for (unsigned i = 0; i < txn_overlay_count(o); i++) {
+        const struct txn_row *row = txn_overlay_row(o, i);
+        struct record record = row->record;
+        if (!adds && hint_of(o, &row->key) == NULL)
+            continue;
+        if (txn_overlay_written(o, row, &record) || (row->known && !row->bare))
+            txn_hints_put(hints, &row->key, &record, o->front->shard->now_us);
+        txn_hints_trim(hints, bytes_max, o->front->shard->now_us);
+    }
 }

@@ -27,6 +27,7 @@ struct txn_row {
     bool copied;  /* key.bytes are an own copy; else they are in the transaction's bytes */
     bool locked;  /* a step was sent to lock it */
     bool asked;   /* by the step at hand */
+    bool scouted; /* added by txn_overlay_scout(); of a node: and no real run has read it */
     bool known;
     bool whole;           /* a node whose whole subtree is being read: txn_overlay_descend() */
     struct record record; /* if known: what the partition said, in an own copy */
@@ -37,6 +38,7 @@ struct txn_request {    /* its conditions and commands follow those of the reque
     uint8_t version;
     unsigned conditions;
     uint32_t commands;
+    bool retried;          /* after txn_apart() */
     struct caller *caller; /* of its scripts, as in struct call */
 };
 
@@ -63,6 +65,7 @@ struct txn_overlay {
     unsigned requests;                /* that run; a run may lower it, and so may the owner */
 
     bool moves_only; /* a disk is full: a request that adds data is refused (reserve.h) */
+    bool scouted;    /* txn_overlay_scout() has added rows to this attempt */
     bool lists;      /* a script was refused KEYS or SCAN */
 
     /* Of the last run. */
@@ -93,6 +96,10 @@ bool txn_overlay_descend(struct txn_overlay *o);
 /* Runs the commands at that time; the result is appended. false: a row is not known, or was added,
  * or there is a refusal. true: each row that was written is among the rows. */
 bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *result);
+/* Before a shared transaction locks: runs its commands on hints (txn_hints.h), and adds the rows
+ * that they ask for. That run is short and has no other effect. It makes no row known. */
+void txn_overlay_scout(struct txn_overlay *o, uint64_t now_ms);
+void txn_overlay_remember(const struct txn_overlay *o); /* updates the hints, once it is decided */
 bool txn_overlay_writes(const struct txn_overlay *o);
 /* Whether the last run has put or deleted the row. */
 bool txn_overlay_written(const struct txn_overlay *o, const struct txn_row *row,

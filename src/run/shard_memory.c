@@ -8,6 +8,8 @@
 #include "command/tracking/tracking.h"
 #include "node/config.h"
 #include "node/large.h"
+#include "route/reach.h"
+#include "route/txn_hints.h"
 #include "run/server_private.h"
 #include "run/shard_thread.h"
 
@@ -119,6 +121,8 @@ void shard_memory_check(struct shard_thread *t)
     struct shard_memory *m = &t->memory;
     m->check_us = t->shard->now_us + CHECK_US;
     uint64_t own = tracking_bytes(t->front) + eval_bytes(t->front) + pubsub_exempt_bytes(t->front);
+    if (t->front->reach != NULL)
+        own += txn_hints_bytes(t->front->reach->hints);
     atomic_store_explicit(&m->clients_bytes, own, memory_order_relaxed);
     uint64_t bytes = budget_memory(&shared->node->large.budget) + cold_copies_bytes(t) +
                      metrics_read(&shared->node->kept_bytes) +

@@ -15,9 +15,9 @@
 /* A run that has missed a row continues, to discover more rows. Missing rows read as absent in some
  * runs and as 0 in others, since either guess ends some scripts early. This limits the 0s per
  * run. */
-#define GUESSES_MAX 4096
+#define GUESSES_MAX   4096
 #define UNWANTED_TEXT "ERR The script was stopped, as its client has gone"
-#define WRITES_TEXT "ERR the script writes more than %u MiB at once%s"
+#define WRITES_TEXT   "ERR the script writes more than %u MiB at once%s"
 #define WRITES_ARGS(c)                                 \
     (unsigned)(call_write_bytes_max((c)->node) >> 20), \
         call_write_limit_note(call_write_bytes_max((c)->node))
@@ -140,6 +140,7 @@ static int refuse_time(const struct call *c, struct eval *e, struct overlay_rows
 /* Maps the status of script_compile() or script_run() to the status for run_script(). */
 static int judge_end(const struct call *c, struct eval *e, struct overlay_rows *rows, int st)
 {
+    rows->missed |= rows->place.scouts; /* so the run is discarded, however it has ended */
     switch (st) {
     case 0:
         if (likely(e->unavailable.len == 0) || e->reply.data[0] != '-' ||
@@ -218,7 +219,7 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
         .sha1 = sha1, .resp = c->reply->version, .seed = rows->seed, .context = &context};
     uint64_t time_ns_max = call_time_ns_max(c, c->script == NULL), away_ns = 0;
     uint64_t *spent_ns = c->script != NULL ? &c->script->ns : &away_ns;
-    if (c->script == NULL && c->shard->runs_long)
+    if (c->script == NULL && (c->shard->runs_long || rows->place.scouts))
         spent_ns = &rows->place.spent_ns; /* the commands of an EXEC share one limit */
     buffer_clear(&e->reply);
     monitor_calls_clear(&e->monitored);

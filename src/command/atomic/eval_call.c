@@ -270,16 +270,15 @@ static bool is_null(struct slice reply)
     return slice_equal(reply, slice_str("$-1\r\n")) || slice_equal(reply, slice_str("_\r\n"));
 }
 
-/* redis.acl_check_cmd() */
-static struct slice right_of(const struct call *outer, const struct command *cmd,
-                             const struct script_call *call)
+/* Unlike permit_called(), this logs and audits nothing. */
+static bool has_right(const struct call *outer, const struct command *cmd,
+                      const struct script_call *call)
 {
     int arg;
     bool fits = cmd->does != DO_none && command_arity_ok(cmd, call->argc);
-    bool may = outer->caller == NULL || outer->caller->user->unrestricted ||
-               (fits &&
-                rights_check(outer->caller->user, cmd, call->argv, call->argc, &arg) == RIGHTS_YES);
-    return slice_str(may ? ":1\r\n" : ":0\r\n");
+    return outer->caller == NULL || outer->caller->user->unrestricted ||
+           (fits &&
+            rights_check(outer->caller->user, cmd, call->argv, call->argc, &arg) == RIGHTS_YES);
 }
 
 static struct slice call_reply(struct eval_run *run, struct call *sub)
@@ -350,10 +349,13 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     bool own;
     const char *why = call_error(run, cmd, call, &own);
     if (call->asks_right) {
-        *ret_reply = cmd == NULL ? error_reply(e, why) : right_of(outer, cmd, call);
+        *ret_reply = cmd == NULL ? error_reply(e, why)
+                                 : slice_str(has_right(outer, cmd, call) ? ":1\r\n" : ":0\r\n");
         return 0;
     }
-    if (why == NULL)
+    if (why == NULL && unlikely(run->rows->place.scouts))
+        why = has_right(outer, cmd, call) ? NULL : NOT_ALLOWED;
+    else if (why == NULL)
         why = permit_called(outer, &e->audited, cmd, call->argv, call->argc, denial);
     eval_called_clear(e);
     if (overlay_bytes(run->rows->overlay) > call_write_bytes_max(outer->node))

@@ -47,7 +47,7 @@ struct eval_run { /* the context of the interpreter's callbacks */
     uint64_t now_ms;
     uint64_t begin_ns;     /* start time, moved back by the duration of earlier runs */
     uint64_t run_begin_ns; /* start time of this run */
-    uint64_t look_ns; /* when to check that the client is still there; 0: never */
+    uint64_t look_ns;      /* when to check that the client is still there; 0: never */
     unsigned db;
     bool read_only, allows_oom, admitted, hurried, tracked, unwanted;
     const struct call *untracked; /* the script's own call, until CLIENT TRACKING sees a read */
