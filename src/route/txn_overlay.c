@@ -26,6 +26,7 @@
 #define TINY_DESCEND_BYTES   1024     /* with debug-tiny-nodes, after reruns of any length */
 #define SCOUT_NS             10000000 /* for each command */
 #define SCOUT_ROWS_MAX       4096
+#define SCOUT_KEY_BYTES_MAX  1024
 
 /* --- rows --- */
 
@@ -710,7 +711,8 @@ static int hinted_read(struct overlay_rows *rows, const struct key *key, struct 
 
 static bool scout_adds(struct txn_overlay *o, const struct key *key)
 {
-    return txn_overlay_count(o) < SCOUT_ROWS_MAX && row_find(o, key) == NULL;
+    return txn_overlay_count(o) < SCOUT_ROWS_MAX && key->bytes.len <= SCOUT_KEY_BYTES_MAX &&
+           row_find(o, key) == NULL;
 }
 
 static int hinted_read_node(struct overlay_rows *rows, const struct key *key,
