@@ -43,7 +43,7 @@ static struct cost cost(void)
     return since;
 }
 
-static void expect_cost(uint64_t runs, uint64_t entries, uint64_t steps)
+static inline void expect_cost(uint64_t runs, uint64_t entries, uint64_t steps)
 {
     struct cost c = cost();
     if (c.runs != runs || c.entries != entries || c.steps != steps)
@@ -79,7 +79,7 @@ static void say(struct client *c, const char *lines)
     client_send(c, lines, strlen(lines));
 }
 
-static void expect_said(struct client *c, const char *reply)
+static inline void expect_said(struct client *c, const char *reply)
 {
     for (unsigned n = 0; n < 20000 && c->out.len < strlen(reply); n++)
         rig_run(&rig, 1000);
@@ -87,13 +87,13 @@ static void expect_said(struct client *c, const char *reply)
         fail_msg("expected <%s>, got <%.*s>", reply, (int)c->out.len, (const char *)c->out.data);
 }
 
-static const char *text_of(struct buffer *b)
+static inline const char *text_of(struct buffer *b)
 {
     buffer_append_u8(b, 0);
     return (const char *)b->data;
 }
 
-static void push_out(struct client *c)
+static inline void push_out(struct client *c)
 {
     static char line[60100];
     for (unsigned k = 0; k < 200; k++) {
@@ -104,7 +104,7 @@ static void push_out(struct client *c)
     cost();
 }
 
-static uint64_t cold_waits(void)
+static inline uint64_t cold_waits(void)
 {
     return host_of(&rig, leader_of(&rig, partition_of("a")))->on.node->metrics[0].cold_waits;
 }
