@@ -51,8 +51,9 @@ struct call_script { /* of a script or a command on collections, however often i
     uint64_t ahead_bytes;    /* types/tree_ahead.h */
     struct key_list *lists;  /* key_lists.h */
     uint64_t *audited;       /* in an EXEC: that field of the queued command that runs */
-    const bool *client_gone; /* atomic; NULL unless the session is on another shard */
-    bool rehearsed;          /* the real run of an EXEC that has passed its rehearsal */
+    /* NULL unless the session is on another shard. */
+    const struct session_client *client;
+    bool rehearsed; /* the real run of an EXEC that has passed its rehearsal */
 };
 /* c->script->next, which a run that is not part of an EXEC begins at `first`. */
 struct prng *call_script_random(struct call *c);

@@ -28,8 +28,9 @@ struct session_host_ops {
     /* If the client has closed the connection or its sending side, also behind input that was not
      * read yet: the time since its last bytes arrived. Else 0. Rarely called. NULL: not known. */
     uint64_t (*left_us)(void *host);
-    /* Whether the client can't get a reply any more. Rarely called. NULL: not known. */
-    bool (*gone)(void *host);
+    /* Whether the client can't get a reply any more. Rarely called, from any thread, and
+     * perhaps just after the descriptor was closed. NULL: not known. */
+    bool (*gone)(int fd);
     /* There is something to send, though nothing was executed: a message that it is subscribed to.
      * From front_turn_end(). NULL: wake() is called. */
     void (*output)(void *host);
@@ -37,6 +38,12 @@ struct session_host_ops {
      * After false it pauses: the host calls session_run() and session_room_made() when there is
      * room. NULL: there always is. */
     bool (*has_room)(void *host);
+};
+
+struct session_client { /* lets another shard see that a session's client has gone */
+    bool (*gone)(int fd);
+    int fd;
+    bool closed; /* atomic: the session has ended */
 };
 
 enum session_state {
@@ -52,7 +59,7 @@ struct session_options {
     void *host;
     const char *peer;  /* "127.0.0.1:50312" */
     const char *local; /* "127.0.0.1:7400" */
-    int fd;            /* for CLIENT LIST only */
+    int fd;            /* for CLIENT LIST and ops->gone() */
     bool peer_local;   /* over loopback or a socket file: DEBUG `local`, protected mode */
     /* Of a connection that others have spoken to: */
     bool authenticated; /* it gave the password */

@@ -86,9 +86,9 @@ struct shards {
     uint64_t keys_version; /* of the keyspace map that chose the parts' shards */
     uint64_t client_id;
     char peer[SESSION_ADDRESS_BYTES];
-    struct caller *caller; /* a copy of the session's, for scripts */
-    unsigned left;         /* parts under way */
-    bool gone;             /* atomic: the client is, so reads fetch nothing more */
+    struct caller *caller;        /* a copy of the session's, for scripts */
+    unsigned left;                /* parts under way */
+    struct session_client client; /* once it is closed, reads fetch nothing more */
     struct part *parts[NODE_SHARDS_MAX];
 };
 
@@ -132,6 +132,7 @@ static struct shards *shards_of(struct session *s, const struct call *c)
     w->db = s->db;
     w->space = s->space;
     w->keys_version = s->front->keys_version;
+    w->client = (struct session_client){.gone = s->ops->gone, .fd = s->fd};
     w->client_id = s->id;
     memcpy(w->peer, s->peer, sizeof(w->peer));
     w->caller = caller_copy(c->caller);
@@ -469,7 +470,7 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
         .caller = w->caller,
     };
     int first;
-    part->script.client_gone = &w->gone;
+    part->script.client = &w->client;
     f->key_count = 0;
     f->keys_of = NULL;
     dispatch_keys(f, c.command, c.argv, c.argc, c.db, &first, &c.key_count);
@@ -501,8 +502,8 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
         reply_truncate(&part->reply, mark);
     if (unlikely(c.status == ST_AGAIN))
         return item_hold(part, &c);
-    if (c.status == ST_COLD &&
-        !((c.command->flags & CMD_READONLY) && __atomic_load_n(&w->gone, __ATOMIC_RELAXED))) {
+    if (c.status == ST_COLD && !((c.command->flags & CMD_READONLY) &&
+                                 __atomic_load_n(&w->client.closed, __ATOMIC_RELAXED))) {
         if (!fetch_gives_up(&c, &part->fetch_rounds))
             return item_fetch(part, &c);
         reply_error(&c, FETCH_ROUNDS_TEXT);
@@ -683,7 +684,7 @@ static void shards_resume(struct gather *g)
 static void shards_end(struct gather *g)
 {
     struct shards *w = container_of(g, struct shards, gather);
-    __atomic_store_n(&w->gone, true, __ATOMIC_RELAXED);
+    __atomic_store_n(&w->client.closed, true, __ATOMIC_RELAXED);
     if (w->left > 0)
         return; /* part_back() has it freed */
     for (unsigned i = 0; i < w->home->node->shards; i++)

@@ -171,11 +171,6 @@ static uint64_t host_left_us(void *host)
     return info.tcpi_last_data_recv * UINT64_C(1000);
 }
 
-static bool host_gone(void *host)
-{
-    return peer_has_closed(((struct conn *)host)->socket.fd);
-}
-
 static void host_output(void *host)
 {
     struct conn *c = host;
@@ -201,7 +196,7 @@ static const struct session_host_ops host_ops = {
     .close = host_close,
     .ended = host_ended,
     .left_us = host_left_us,
-    .gone = host_gone,
+    .gone = peer_has_closed,
     .output = host_output,
     .has_room = host_has_room,
 };

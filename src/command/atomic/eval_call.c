@@ -24,9 +24,10 @@ static bool client_is_gone(const struct call *c)
 {
     const struct session *s = c->session;
     if (s != NULL)
-        return s->ops->gone != NULL && s->ops->gone(s->host);
-    return c->script->client_gone != NULL &&
-           __atomic_load_n(c->script->client_gone, __ATOMIC_RELAXED);
+        return s->ops->gone != NULL && s->ops->gone(s->fd);
+    const struct session_client *client = c->script->client;
+    return client != NULL && (__atomic_load_n(&client->closed, __ATOMIC_RELAXED) ||
+                              (client->gone != NULL && client->gone(client->fd)));
 }
 
 /* Even a script that calls nothing comes here, so this also stops one whose client has gone. */
