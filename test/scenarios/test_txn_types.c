@@ -336,7 +336,7 @@ static void test_contended_share(void **state)
     workers_ask(&w, ENQUEUE ENQUEUE ENQUEUE ENQUEUE);
     uint64_t shared = METRIC(lane_transactions) - txns_before;
     assert_in_range(shared, 1, 6);
-    assert_in_range(METRIC(transaction_reruns) - reruns, 1, 8 * shared);
+    assert_int_equal(METRIC(transaction_reruns), reruns); /* the rows were scouted */
     for (unsigned i = 0; i < WORKERS; i++) { /* each connection's order is kept */
         unsigned ids[4];
         assert_int_equal(
@@ -475,7 +475,7 @@ static void test_one_holds_up_nobody(void **state)
 /* Plain writes don't starve, although the lane relocks its keys as soon as it releases them. */
 static bool pops_get_their_turn(void)
 {
-    struct client *c = start(11);
+    struct client *c = start(15);
     struct workers w = {0};
     uint64_t longest_us = 0, begun_us = 0, pops = 0;
     workers_ask(&w, ENQUEUE ENQUEUE);
