@@ -337,7 +337,7 @@ static void test_contended_share(void **state)
     uint64_t shared = METRIC(lane_transactions) - txns_before;
     assert_in_range(shared, 1, 6);
     assert_int_equal(METRIC(transaction_reruns), reruns); /* the rows were scouted */
-    for (unsigned i = 0; i < WORKERS; i++) { /* each connection's order is kept */
+    for (unsigned i = 0; i < WORKERS; i++) {              /* each connection's order is kept */
         unsigned ids[4];
         assert_int_equal(
             sscanf(text_of(&w.c[i]->out), ":%u :%u :%u :%u", &ids[0], &ids[1], &ids[2], &ids[3]),
