@@ -12,6 +12,7 @@
 #include "command/front_state.h"
 #include "node/timing.h"
 #include "route/reach.h"
+#include "route/txn_hints.h"
 #include "route/txn_tail.h"
 
 static void destroy(struct txn *t)
@@ -187,15 +188,22 @@ bool txn_rehomed(const struct txn *t)
     return t->rehomed;
 }
 
+static bool hint_may_be_at_fault(const struct txn *t)
+{
+    return t->overlay.scouted && t->settled && t->outcome == TXN_FAILED && !t->uncertain;
+}
+
 bool txn_apart(const struct txn *t)
 {
-    return t->apart && (t->requests.len > sizeof(struct txn_request) || t->overlay.scouted);
+    return (t->apart && t->requests.len > sizeof(struct txn_request)) || hint_may_be_at_fault(t);
 }
 
 void txn_free(struct txn *t)
 {
     if (t == NULL)
         return;
+    if (hint_may_be_at_fault(t)) /* else the next transaction would guess the same keys */
+        txn_hints_trim(t->front->reach->hints, 0, 0);
     t->orphan = true;
     t->done = NULL;
     if ((t->settled && !t->driving) || t->then == NULL)

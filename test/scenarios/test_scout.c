@@ -195,6 +195,7 @@ static void test_wrong_hint_causes_no_refusal(void **state)
                   SPREAD("local pad = ('{a}'):rep(300) for i = 1, redis.call('GET', 'b') do "
                          "redis.call('GET', pad .. i) end return 1"),
                   ":1\r\n");
+    assert_int_equal(totals().hint_bytes, 0);
     end_both(c);
 }
 
