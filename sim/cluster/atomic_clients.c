@@ -15,6 +15,8 @@
 struct client {
     struct queue_client client;
     struct atomic_clients *of;
+    uint32_t pair;  /* names its own keys; 0: it needs new ones, as a write was uncertain */
+    uint32_t value; /* that they have; 0: none */
 };
 
 struct atomic_clients {
@@ -63,6 +65,36 @@ static void on_token(struct queue_client *a, uint32_t arg, enum queue_outcome ou
     clients_of(a)->has_token |= outcome == QUEUE_DONE;
 }
 
+static void on_own_write(struct queue_client *a, uint32_t value, enum queue_outcome outcome,
+                         const struct resp_reply *r)
+{
+    struct client *c = container_of(a, struct client, client);
+    if (outcome == QUEUE_DONE)
+        c->value = value;
+    else if (outcome == QUEUE_UNCERTAIN)
+        c->pair = 0;
+}
+
+static void on_own_read(struct queue_client *a, uint32_t arg, enum queue_outcome outcome,
+                        const struct resp_reply *r)
+{
+    const struct client *c = container_of(a, struct client, client);
+    if (outcome != QUEUE_DONE || c->pair == 0)
+        return;
+    uint32_t value = queue_number(r->count > 0 ? &r->items[1] : r);
+    if (value != c->value)
+        world_fail(a->scene->sim->world, "order", "client %u read %u after its write of %u", a->id,
+                   value, c->value);
+}
+
+static void on_created(struct queue_client *a, uint32_t name, enum queue_outcome outcome,
+                       const struct resp_reply *r)
+{
+    if (outcome == QUEUE_DONE && r->integer != 1)
+        world_fail(a->scene->sim->world, "order", "client %u: MSETNX of n%u ran twice", a->id,
+                   name);
+}
+
 /* --- requests --- */
 
 static void ask_token(struct queue_client *a)
@@ -99,6 +131,32 @@ static void ask_triple(struct queue_client *a)
     }
 }
 
+static void ask_pipeline(struct queue_client *a)
+{
+    struct client *c = container_of(a, struct client, client);
+    if (c->pair == 0) {
+        c->pair = ++c->of->last;
+        c->value = 0;
+    }
+    for (unsigned left = 2 + queue_draw(a->scene, QUEUE_PIPELINE_MAX - 4); a->sent < left;) {
+        unsigned kind = queue_draw(a->scene, 10), t = queue_draw(a->scene, TRIPLES);
+        uint32_t value = ++c->of->last, p = c->pair;
+        if (kind == 0) {
+            queue_send(a, on_own_read, 0, "GET x%u", p);
+        } else if (kind == 1) {
+            queue_send(a, on_own_read, 0, "MGET x%u y%u", p, p);
+            queue_send(a, on_values, value, "MGET " TRIPLE, t, t, t);
+        } else if (kind == 2) {
+            queue_send(a, on_own_write, 0, "DEL x%u y%u", p, p);
+        } else if (kind <= 4) {
+            queue_send(a, on_created, value, "MSETNX n%u 1 m%u 1", value, value);
+        } else {
+            queue_send(a, on_own_write, value, "MSET x%u %u y%u %u%s", p, value, p, value,
+                       kind == 5 ? " common 1" : "");
+        }
+    }
+}
+
 static bool is_atomic_at(const struct cluster_host *h)
 {
     for (unsigned i = 0; i < h->shards; i++) {
@@ -120,6 +178,8 @@ static void ask(struct queue_client *a)
         queue_send(a, NULL, 0, "KEYSPACE ALTER 0 ATOMIC yes");
     else if (queue_draw(a->scene, 4) == 0)
         ask_token(a);
+    else if (queue_draw(a->scene, 4) == 0)
+        ask_pipeline(a);
     else
         ask_triple(a);
 }

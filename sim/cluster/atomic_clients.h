@@ -4,7 +4,10 @@
  * in all, and EXISTS, TOUCH, DEL and UNLINK count all or none. A token is renamed among three other
  * keys, so exactly one of those exists.
  *
- * `order`: an MGET shows no write that follows it in its pipeline. */
+ * `order`: an MGET shows no write that follows it in its pipeline. Each client also pipelines
+ * transactions on a pair of its own, which share one: a read shows the last write before it, and
+ * MSETNX of new keys succeeds. Some of them write a common key, and so go to the keyspace's lane.
+ */
 #pragma once
 
 #include "sim/cluster/queue_client.h"

@@ -100,6 +100,7 @@ struct session {
     bool script_sought;        /* other nodes were already asked for this EVALSHA's text */
     int fetch_error;           /* why the current command's keys could not be read */
     uint16_t script_window;    /* in a cluster: how many scripts to send together; 0: not set yet */
+    uint8_t txn_window;        /* the same for other transactions (relay_txns.h) */
     uint64_t contended_until_us; /* until then, its transactions go to their keyspace's lane */
     /* offset in `reply` after the last script that ran here as a transaction */
     uint64_t script_txn_reply_end;

@@ -7,7 +7,8 @@
 #include "machine/machine_step.h"
 #include "types/head.h"
 
-#define SLOTS 16384
+#define SLOTS           16384
+#define SHORT_BYTES_MAX (1u << 20)
 
 /* Puts are numbered. A number that has wrapped around can only look too recent. */
 struct machine_puts {
@@ -117,6 +118,9 @@ enum machine_outcome machine_peek(struct machine *m, struct group *g,
         uint8_t word[8];
         bytes_put_u64(word, st == 0 ? record.stamp : absent_version(m, &status, &key, since));
         version = hash_bytes(version, word, sizeof(word));
+        if (wanted && st == 0 && (s.flags & MACHINE_TXN_SHORT) && !(k.flags & MACHINE_KEY_BARE) &&
+            out->len - version_at + record.value.len > SHORT_BYTES_MAX)
+            return MACHINE_BAD;
         if (wanted)
             step_write_record(out, &k, st == 0 ? &record : NULL);
     }

@@ -63,6 +63,7 @@ enum machine_txn_flags {
     MACHINE_TXN_FREES = 4,   /* LOCK: it does nothing but delete */
     MACHINE_TXN_MOVES = 8,   /* LOCK: it commits only if it is a move (reserve.h) */
     MACHINE_TXN_LONG = 16,   /* LOCK: its result may be as long as the reply of a read */
+    MACHINE_TXN_SHORT = 128, /* PEEK: a long result is MACHINE_BAD; older builds ignore this */
 };
 
 enum machine_key_flags {

@@ -30,6 +30,7 @@
 #include "relay/publish_counts.h"
 #include "relay/relay.h"
 #include "relay/relay_private.h"
+#include "relay/relay_txns.h"
 #include "relay/scatter_partitions.h"
 #include "relay/wait_leaders.h"
 #include "ring/slot.h"
@@ -72,6 +73,16 @@ struct relay *relay_get(struct session *s)
     return y;
 }
 
+void relay_restart(struct relay *y)
+{
+    txn_free(y->txn);
+    y->txn = NULL;
+    y->paused = false;
+    route_free(y->route);
+    y->route = route_create(y->gather.front);
+    route_set_writer(y->route, y->gather.session->caller.writer);
+}
+
 static void memory_free(struct relay *y)
 {
     buffer_free(&y->gather.commands);
@@ -88,6 +99,8 @@ static void relay_end(struct gather *g)
     if (unlikely(y->recall != NULL))
         route_free(y->recall);
     txn_free(y->txn);
+    if (unlikely(y->txns != NULL))
+        relay_txns_free(y);
     if (r->spare_relays_count == REACH_SPARES_MAX) {
         memory_free(y);
         return;
@@ -217,8 +230,6 @@ static bool awaits_budget(struct session *s, const struct call *c)
 enum verdict relay_gathered(struct relay *y, const struct call *c)
 {
     y->expected_bytes += expected_bytes(c);
-    if (y->txn != NULL)
-        y->expected_bytes += txn_expected_bytes(c->front) + TXN_KEY_BYTES * (uint64_t)c->key_count;
     y->gather.full |= route_count(y->route) >= RELAY_ITEMS_MAX ||
                       route_bytes(y->route) >= RELAY_BYTES_MAX ||
                       y->expected_bytes >= c->front->part_bytes;
@@ -441,18 +452,14 @@ static enum verdict gather(struct session *s, struct call *c, bool one)
     return relay_gathered(y, c);
 }
 
-/* The bytes become a transaction, which is asked for alone. */
+/* The bytes become a transaction, which is asked for alone unless relay_txns.h takes it. */
 enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay *y,
                                 struct buffer *bytes)
 {
-    bool may_spread = relay_may_spread(s, c);
-    bool peeks = (c->command->flags & CMD_READONLY) && merge_of(c->command, false) != RELAY_NONE;
+    y->expected_bytes += TXN_KEY_BYTES * (uint64_t)c->key_count;
+    if (relay_may_spread(s, c))
+        return relay_txns_add(y, c, bytes);
     y->gather.full = true;
-    if (may_spread && !peeks && relay_is_contended(s, c)) {
-        relay_spread_add(y, buffer_slice(bytes), c->caller);
-        txn_expect_less(s->front); /* it takes no memory here */
-        return relay_gathered(y, c);
-    }
     y->txn = txn_create(s->front, bytes);
     if (y->txn == NULL) { /* as it came through the commands' table, not to be expected */
         gather_cancel(s);
@@ -462,8 +469,6 @@ enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay 
     }
     txn_set_caller(y->txn, c->caller);
     relay_answer_add(y, RELAY_TXN)->exec = c->command->does == DO_exec;
-    if (may_spread)
-        txn_set_contends(y->txn);
     return relay_gathered(y, c);
 }
 
@@ -472,9 +477,11 @@ enum verdict relay_txn(struct session *s, struct call *c)
     BUFFER_AUTO struct buffer bytes = {0};
     struct machine_head head;
     uint64_t key_bytes = TXN_KEY_BYTES * (uint64_t)c->key_count;
-    if (gather_first(s) || session_budget_delays(s, key_bytes + txn_expected_bytes(s->front)))
-        return VERDICT_PARKED;
-    c->reply = &s->reply;
+    if (!relay_txns_join(s, c)) {
+        if (gather_first(s) || session_budget_delays(s, key_bytes + txn_expected_bytes(s->front)))
+            return VERDICT_PARKED;
+        c->reply = &s->reply;
+    }
     if (unlikely((uint64_t)c->key_count > weight_keys_max(c->node))) {
         char text[REFUSAL_EXEC_BYTES];
         weight_refusal(c->node, false, text);
@@ -502,9 +509,12 @@ bool relay_fits(struct session *s, struct call *c)
     return false;
 }
 
-/* Whether scripts were gathered that the command can't travel with (relay_script.c). */
-static bool after_scripts(const struct relay *y, const struct call *c, bool one)
+/* Whether transactions or scripts were gathered that the command could overtake (relay_script.c).
+ */
+static bool could_overtake(const struct relay *y, const struct call *c, bool one)
 {
+    if (unlikely(y->txns != NULL))
+        return one || goes_in_parts(y->gather.session, c);
     return unlikely(y->scripts > 0) &&
            (!one || c->keys[0].key.partition != route_partition(y->route, 0));
 }
@@ -514,7 +524,9 @@ enum verdict relay_data(struct session *s, struct call *c)
     bool one = relay_one_entry(s, c);
     bool asks = unlikely(c->command->flags & CMD_NODES) &&
                 command_asks_for_keys(c->command, c->argv, c->argc);
-    if (s->gather != NULL && (asks || after_scripts(relay_get(s), c, one))) {
+    if (PLANTED(atomic_pipeline_overtaken) && one && s->gather != NULL && read_here(s, c))
+        return VERDICT_DONE;
+    if (s->gather != NULL && (asks || could_overtake(relay_get(s), c, one))) {
         if (gather_first(s))
             return VERDICT_PARKED;
         c->reply = &s->reply;

@@ -6,6 +6,7 @@
  *   relay_special.c  WATCH, EXEC, AT, RECEIPT, and what is of all partitions
  *   relay_script.c   EVAL and its kin
  *   relay_lane.c     which commands on collections go to a lane
+ *   relay_txns.c     pipelined transactions, which share one
  *   relay_spread.c   transactions that go to their keyspace's lane
  *   relay_request.c  SESSION and REQ
  *   relay_quorum.c   what is different in keyspaces of MODE QUORUM
@@ -23,13 +24,14 @@
 #include "route/txn.h"
 
 enum relay_merge {
-    RELAY_NONE,  /* not at all: the command is a transaction when its keys are apart */
-    RELAY_PLAIN, /* one item, its reply */
-    RELAY_SUM,   /* integers, added */
-    RELAY_WATCH, /* versions, kept */
-    RELAY_EXEC,  /* one item, a transaction's */
-    RELAY_TXN,   /* one over several partitions; nothing else is asked for with it */
-    RELAY_LOCAL, /* AT LOCAL */
+    RELAY_NONE,   /* not at all: the command is a transaction when its keys are apart */
+    RELAY_PLAIN,  /* one item, its reply */
+    RELAY_SUM,    /* integers, added */
+    RELAY_WATCH,  /* versions, kept */
+    RELAY_EXEC,   /* one item, a transaction's */
+    RELAY_TXN,    /* one over several partitions; nothing else is asked for with it */
+    RELAY_SHARED, /* its reply is relay_txns_reply() */
+    RELAY_LOCAL,  /* AT LOCAL */
     RELAY_RECEIPT,
     RELAY_TOKEN, /* SESSION TOKEN: indexes, of the partitions touched */
     RELAY_ARRAY, /* arrays, their elements put in the order of the keys */
@@ -53,6 +55,7 @@ struct relay {
     struct route *route;
     struct route *recall;    /* the questions that `route` waits for (route/recall.h), or NULL */
     struct txn *txn;         /* NULL: there is none */
+    struct relay_txns *txns; /* NULL, or all its commands: relay_txns.h */
     unsigned scripts;        /* among the route's items; then all are of one partition */
     uint32_t flags;          /* of all its commands on data together */
     struct buffer answers;   /* struct relay_answer */
@@ -84,7 +87,8 @@ bool relay_fits(struct session *s, struct call *c);                /* else it is
 enum verdict relay_txn_gathered(struct session *s, struct call *c, struct relay *y,
                                 struct buffer *bytes);
 struct relay *relay_get(struct session *s);
-bool relay_send(struct gather *g); /* for gather.h */
+void relay_restart(struct relay *y); /* frees its transaction, and gives it an empty route */
+bool relay_send(struct gather *g);   /* for gather.h */
 void relay_resume(struct gather *g);
 /* The reply of one command: what gather.h calls. */
 bool relay_reply(struct gather *g, const struct gather_command *command);
@@ -95,7 +99,9 @@ static inline void relay_replied(struct session *s, const struct command *comman
     if (unlikely(!s->budget.was_short))
         session_budget_count(s);
 }
-void relay_timed(struct relay *y, uint64_t took_us);
+/* Records the latency of `count` gathered commands, whose replies have come. */
+void relay_timed(struct relay *y, const struct gather_command *commands, size_t count,
+                 uint64_t now_us);
 void relay_failed(struct relay *y, const struct gather_command *command, struct slice error);
 /* Takes one reply off *bytes: a bulk string, a null or an integer. */
 struct slice relay_take_simple(struct slice *bytes);
@@ -116,10 +122,12 @@ bool relay_lane_may_run(const struct session *s, const struct call *c);
 bool relay_may_spread(const struct session *s, const struct call *c);
 /* Whether the connection's transactions go to the lane for now, if they may. */
 bool relay_is_contended(struct session *s, const struct call *c);
+void relay_set_contended(struct session *s);
+/* Does that if the shard has so many transactions that sharing one is cheaper. */
+void relay_note_crowd(struct session *s);
 uint16_t relay_spread_partition(const struct session *s); /* of the selected keyspace's lane */
-/* A request for that lane, and its answer, from the bytes of a transaction. */
+/* A request for that lane, from the bytes of a transaction. */
 void relay_spread_add(struct relay *y, struct slice bytes, const struct caller *caller);
-void relay_spread_instead(struct relay *y); /* its transaction said TXN_CONTENDED */
 /* Whether a lane may run the scripts of the EXEC at hand. Then *caller is for its head. */
 bool relay_scripts_fit_lane(const struct session *s, const struct call *c, struct buffer *caller);
 bool relay_needs_lane(const struct session *s, const struct call *c); /* of one partition */

@@ -11,6 +11,7 @@
 #include "command/atomic/multi.h"
 #include "command/atomic/watch.h"
 #include "relay/relay_private.h"
+#include "relay/relay_txns.h"
 #include "route/route_target.h"
 
 struct slice relay_take_simple(struct slice *bytes)
@@ -197,6 +198,15 @@ static bool take_txn(struct relay *y, const struct relay_answer *answer, struct 
            (outcome == TXN_DONE && result.len > 0 && result.data[0] != '-');
 }
 
+static bool take_shared(struct relay *y, const struct relay_answer *answer, struct reply *reply)
+{
+    struct slice result = relay_txns_reply(y);
+    if (answer->exec) /* it was refused */
+        multi_discard(y->gather.session);
+    reply_raw(reply, result.data, result.len);
+    return !reply_begins(result, "-");
+}
+
 /* What it tells of keys that were not there when they were watched. */
 static void look_watched(struct relay *y, const struct relay_answer *answer)
 {
@@ -216,6 +226,8 @@ static bool take_reply(struct relay *y, const struct relay_answer *answer, struc
 {
     if (answer->merge == RELAY_TXN)
         return take_txn(y, answer, reply);
+    if (answer->merge == RELAY_SHARED)
+        return take_shared(y, answer, reply);
     if (answer->merge == RELAY_EXEC)
         return take_exec(y, answer, reply);
     if (answer->merge == RELAY_TOKEN)
@@ -246,14 +258,21 @@ bool relay_reply(struct gather *g, const struct gather_command *command)
     struct session *s = g->session;
     struct front *f = g->front;
     struct shard_metrics *metrics = &f->node->metrics[s->shard->id];
-    const struct relay_answer *answer = (struct relay_answer *)y->answers.data + command->item;
+    struct relay_answer *answer = (struct relay_answer *)y->answers.data + command->item;
     struct command_stats *stats = &f->stats[command->command->id];
+    if (unlikely(y->txns != NULL) && !relay_txns_answer(y, command->item, answer)) {
+        g->wanted_bytes = y->expected_bytes + stats->reply_bytes + txn_expected_bytes(f);
+        relay_restart(y); /* it must hold no rows while it waits for memory */
+        return false;
+    }
     if (unlikely(y->paused) && !route_has_ended(y->route, answer->item, answer->items)) {
         uint64_t dropped = route_release(y->route, answer->item);
         g->wanted_bytes = dropped > stats->reply_bytes ? dropped : stats->reply_bytes + 1;
         y->needed = answer->item + answer->items;
         return false;
     }
+    if (unlikely(y->txns != NULL))
+        relay_timed(y, command, 1, front_now_us(f));
     if (unlikely(s->versions_absent > 0))
         look_watched(y, answer);
     struct reply_mark mark = reply_mark(&s->reply);

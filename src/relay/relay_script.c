@@ -187,7 +187,8 @@ enum verdict relay_script(struct session *s, struct call *c)
     uint16_t partition = one ? c->keys[0].key.partition : spread ? relay_spread_partition(s) : 0;
     bool joins = fits && !is_tracked(c->caller) && (one || spread) &&
                  has_feature(s, WIRE_FEATURE_LANE) && eval_text(c).data != NULL &&
-                 s->gather != NULL && route_only(relay_get(s)->route, partition);
+                 s->gather != NULL && relay_get(s)->txns == NULL &&
+                 route_only(relay_get(s)->route, partition);
     if (!joins) {
         if (gather_first(s))
             return VERDICT_PARKED;

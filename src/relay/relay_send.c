@@ -5,8 +5,8 @@
 #include "command/unconfirmed.h"
 #include "node/timing.h"
 #include "relay/relay_private.h"
+#include "relay/relay_txns.h"
 #include "route/recall.h"
-#include "route/recent.h"
 #include "route/reroute.h"
 
 /* The request's keys are no longer in the partitions that were noted for the session's token. */
@@ -32,15 +32,8 @@ static void answered(struct relay *y)
     struct gather *g = &y->gather;
     uint64_t now_us = front_now_us(g->front);
     const struct gather_command *commands = (const struct gather_command *)g->commands.data;
-    uint64_t count = g->commands.len / sizeof(*commands), writes = 0;
-    for (uint64_t i = 0; i < count; i++)
-        writes += commands[i].command != NULL && command_may_commit(commands[i].command);
-    struct recent *recent = g->front->reach->recent;
-    if (count > writes)
-        recent_add(&recent[RECENT_READS], now_us, now_us - y->begin_us, count - writes);
-    if (writes > 0)
-        recent_add(&recent[RECENT_WRITES], now_us, now_us - y->begin_us, writes);
-    relay_timed(y, now_us - y->begin_us);
+    if (likely(y->txns == NULL)) /* else each is timed with its reply */
+        relay_timed(y, commands, g->commands.len / sizeof(*commands), now_us);
     if (unlikely(g->session->caller.writer != 0) && is_uncertain(y))
         tracker_write_uncertain(g->session);
     if (unlikely(y->scripts > 0))
@@ -79,7 +72,9 @@ static struct route *next_route(struct relay *y)
         touch_new_layout(s, txn_command(y->txn));
     if (unlikely(outcome == TXN_YIELDED || outcome == TXN_CONTENDED)) {
         bool writes = !txn_is_read(y->txn); /* a read may be past its first deadline (txn_peek.c) */
-        (outcome == TXN_YIELDED ? relay_script_to_lane : relay_spread_instead)(y);
+        if (outcome == TXN_CONTENDED)
+            relay_set_contended(s);
+        (outcome == TXN_YIELDED ? relay_script_to_lane : relay_txns_to_lane)(y);
         if (writes)
             route_hurries(y->route, y->begin_us + timing_command_us(y->gather.front->node));
         return first_route(y);
@@ -113,9 +108,13 @@ static void on_done(void *owner)
 bool relay_send(struct gather *g)
 {
     struct relay *y = container_of(g, struct relay, gather);
-    y->begin_us = front_now_us(g->front);
-    if (unlikely(y->expected_bytes > g->front->node->large.budget.small_bytes))
-        session_budget_reserve(g->session, y->expected_bytes);
+    if (likely(y->txns == NULL))
+        y->begin_us = front_now_us(g->front);
+    else if (!relay_txns_attempt(y))
+        return true;
+    uint64_t bytes = y->expected_bytes + (y->txn != NULL ? txn_expected_bytes(g->front) : 0);
+    if (unlikely(bytes > g->front->node->large.budget.small_bytes))
+        session_budget_reserve(g->session, bytes);
     if (unlikely(y->flags & CMD_PUSH))
         relay_mark_pushes(y);
     if (unlikely(g->session->unconfirmed_us != 0) && y->txn == NULL)
@@ -127,6 +126,11 @@ bool relay_send(struct gather *g)
 void relay_resume(struct gather *g)
 {
     struct relay *y = container_of(g, struct relay, gather);
+    if (y->txns != NULL && !y->paused) {
+        if (relay_send(g))
+            gather_back(g);
+        return;
+    }
     route_may_pause(y->route, g->session->budget.overdraws);
     if (route_resume(y->route, y->needed))
         on_done(y);

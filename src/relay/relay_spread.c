@@ -10,7 +10,9 @@
 #include "route/lane_request.h"
 #include "route/lane_txn.h"
 
-#define CONTENDED_US 10000000
+#define CONTENDED_US         10000000
+#define CROWD_TXNS           4
+#define CROWD_PARTITIONS_MAX 64 /* among more, too few requests have a partition in common */
 
 uint16_t relay_spread_partition(const struct session *s)
 {
@@ -27,11 +29,28 @@ bool relay_may_spread(const struct session *s, const struct call *c)
            (exec || (c->key_count > 0 && s->versions_absent == 0)) && relay_lane_may_run(s, c);
 }
 
+void relay_set_contended(struct session *s)
+{
+    s->contended_until_us = s->shard->now_us + CONTENDED_US;
+}
+
+void relay_note_crowd(struct session *s)
+{
+    unsigned count = 0;
+    if (s->front->node->partitions > CROWD_PARTITIONS_MAX)
+        return;
+    list_foreach (node, &s->front->reach->txns)
+        if (++count == CROWD_TXNS) {
+            relay_set_contended(s);
+            return;
+        }
+}
+
 bool relay_is_contended(struct session *s, const struct call *c)
 {
     bool waited = s->script_txn_reply_end > 0 && s->script_txn_reply_end == s->reply.written;
     if ((c->command->flags & CMD_SCRIPT) && waited)
-        s->contended_until_us = s->shard->now_us + CONTENDED_US;
+        relay_set_contended(s);
     return s->shard->now_us < s->contended_until_us;
 }
 
@@ -56,21 +75,9 @@ void relay_spread_add(struct relay *y, struct slice bytes, const struct caller *
         .spread = true,
         .caller = buffer_slice(&rights),
     };
-    relay_answer_add(y, o.op == MACHINE_EXEC ? RELAY_EXEC : RELAY_PLAIN)->items = 1;
     route_queues(y->route);
     route_add(y->route, relay_spread_partition(s), true, &out);
     machine_write_head(out, &head);
     buffer_append_slice(out, o.rest.left);
     route_added(y->route);
-}
-
-void relay_spread_instead(struct relay *y)
-{
-    struct session *s = y->gather.session;
-    s->contended_until_us = s->shard->now_us + CONTENDED_US;
-    buffer_clear(&y->answers);
-    relay_spread_add(y, txn_command(y->txn), txn_caller(y->txn));
-    route_last(y->route)->write = !txn_is_read(y->txn);
-    txn_free(y->txn);
-    y->txn = NULL;
 }

@@ -5,6 +5,8 @@
 #include "command/stats/timing.h"
 #include "machine/machine_item.h"
 #include "relay/relay_private.h"
+#include "relay/relay_txns.h"
+#include "route/recent.h"
 
 /* Decodes the command's arguments from its first request. That has only some of them if the command
  * spans partitions. */
@@ -13,20 +15,24 @@ static bool words_of(const struct relay *y, const struct relay_answer *answer,
 {
     struct machine *m = y->gather.front->reach->machine;
     struct machine_opened o;
-    bool txn = answer->merge == RELAY_TXN;
-    return (txn || answer->items > 0) &&
-           machine_bytes_open(txn ? txn_command(y->txn) : route_command(y->route, answer->item),
-                              &o) &&
-           o.op == MACHINE_RUN && machine_next_item(m, NULL, &o, &o.rest, ret_item);
+    struct slice bytes = answer->merge == RELAY_TXN      ? txn_command(y->txn)
+                         : answer->merge == RELAY_SHARED ? relay_txns_request(y)
+                         : answer->items > 0             ? route_command(y->route, answer->item)
+                                                         : slice_make(NULL, 0);
+    return bytes.len > 0 && machine_bytes_open(bytes, &o) && o.op == MACHINE_RUN &&
+           machine_next_item(m, NULL, &o, &o.rest, ret_item);
 }
 
-void relay_timed(struct relay *y, uint64_t took_us)
+void relay_timed(struct relay *y, const struct gather_command *commands, size_t count,
+                 uint64_t now_us)
 {
     const struct gather *g = &y->gather;
-    const struct gather_command *commands = (const struct gather_command *)g->commands.data;
     const struct relay_answer *answers = (const struct relay_answer *)y->answers.data;
-    for (size_t i = 0; i < g->commands.len / sizeof(*commands); i++) {
+    struct recent *recent = g->front->reach->recent;
+    uint64_t took_us = now_us - y->begin_us, writes = 0;
+    for (size_t i = 0; i < count; i++) {
         const struct command *command = commands[i].command;
+        writes += command != NULL && command_may_commit(command);
         if (commands[i].at_home || likely(!timing_elsewhere(g->front, command, took_us)))
             continue;
         struct slice name = slice_str(command->name);
@@ -38,6 +44,10 @@ void relay_timed(struct relay *y, uint64_t took_us)
         }
         timing_report(g->front, &item, g->session, took_us);
     }
+    if (count > writes)
+        recent_add(&recent[RECENT_READS], now_us, took_us, count - writes);
+    if (writes > 0)
+        recent_add(&recent[RECENT_WRITES], now_us, took_us, writes);
 }
 
 void relay_failed(struct relay *y, const struct gather_command *command, struct slice error)

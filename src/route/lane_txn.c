@@ -140,6 +140,38 @@ static void put_back(struct lane_txn *t, unsigned position, bool alone)
     }
 }
 
+struct blame {
+    const struct txn *txn;
+    bool found;
+};
+
+static void blame_key(void *ctx, const struct key *key)
+{
+    struct blame *blame = ctx;
+    blame->found |= txn_missed(blame->txn, key->partition);
+}
+
+/* After a failure, keeps only the requests that declare a key of a partition which did not answer.
+ * Retrying those would stop the lane for a timeout each. If there is none, all are retried alone.
+ */
+static void put_back_blameless(struct lane_txn *t)
+{
+    struct list_head blamed;
+    list_init(&blamed);
+    list_foreach_safe (node, spare, &t->sharing) {
+        struct blame blame = {.txn = t->txn};
+        struct lane_request q;
+        CHECK(lane_request_open(t->front, item_of(node)->request.command, &q));
+        machine_each_need(t->front->reach->machine, NULL, &q.opened, blame_key, &blame);
+        if (blame.found) {
+            list_remove(node);
+            list_push_back(&blamed, node);
+        }
+    }
+    put_back(t, 0, list_empty(&blamed));
+    list_splice_back(&t->sharing, &blamed);
+}
+
 /* `result` has the format of machine/machine.h. */
 static void answer_shared(struct lane_txn *t, struct serve_item *i, struct slice result)
 {
@@ -162,8 +194,10 @@ static void txn_end(struct lane_txn *t)
     unsigned count = 0;
     for (struct reader r = {.left = result}; shared && r.left.len > 0;)
         results[count++] = reader_bytes(&r);
-    if (shared || txn_apart(t->txn))
-        put_back(t, count, !shared);
+    if (shared)
+        put_back(t, count, false);
+    else if (txn_apart(t->txn))
+        put_back_blameless(t);
     for (struct serve_item *i; (i = item_of(list_pop_front(&t->sharing))) != NULL;) {
         const struct serve_item *next = item_of(list_first(&t->sharing));
         if (outcome != TXN_FAILED)

@@ -10,7 +10,8 @@
  * and those that wait share the next one. Each has its own reply, user and watched keys.
  *
  * - A request that the transaction leaves out is the first of the next one.
- * - If one request may have caused a failure, each is retried in a transaction of its own.
+ * - If a partition does not answer, the requests with keys there fail, and the others are retried.
+ * - If one request may have caused another failure, each is retried in a transaction of its own.
  * - A numbered request runs alone, as a transaction has one number.
  * - So does each request in a keyspace with a history, as a transaction gives a key one event. */
 #pragma once

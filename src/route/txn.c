@@ -66,7 +66,10 @@ void txn_settle_done(struct txn *t)
 
 static bool over_due(const struct txn *t)
 {
-    return front_now_us(t->front) >= t->due_us || t->front->reach->view->removed;
+    uint64_t due_us = t->tentative_us != 0 && t->tentative_us < t->due_us && !t->uncertain
+                          ? t->tentative_us
+                          : t->due_us;
+    return front_now_us(t->front) >= due_us || t->front->reach->view->removed;
 }
 
 static void release(struct txn *t)
@@ -83,7 +86,7 @@ static void release(struct txn *t)
         txn_tail(t->front, &t->id, t->time, TAIL_RELEASES, parts, count, 0);
 }
 
-static void fail_text(struct txn *t, const char *text)
+void txn_fail_text(struct txn *t, const char *text)
 {
     buffer_clear(&t->result);
     buffer_printf(&t->result, "-%s\r\n", text);
@@ -94,7 +97,7 @@ static void fail_text(struct txn *t, const char *text)
 static void refuse(struct txn *t, const char *text)
 {
     t->apart = true;
-    fail_text(t, text);
+    txn_fail_text(t, text);
     release(t);
 }
 
@@ -118,6 +121,8 @@ static void fail_part(struct txn *t, const struct txn_part *part)
     enum machine_outcome outcome = txn_answer_of(t, part, &result);
     enum route_outcome route = route_outcome(t->route, part->item);
     char text[128];
+    t->apart = !t->uncertain;
+    t->missed = txn_part_missed(t, part);
     buffer_clear(&t->result);
     if (route == ROUTE_DONE && outcome == MACHINE_BAD && result.len > 0) {
         buffer_append_slice(&t->result, result);
@@ -128,7 +133,7 @@ static void fail_part(struct txn *t, const struct txn_part *part)
         snprintf(text, sizeof(text),
                  "CLUSTERDOWN partition %u could not be locked in time: nothing was carried out",
                  part->partition);
-        fail_text(t, text);
+        txn_fail_text(t, text);
     }
     settle(t, TXN_FAILED);
 }
@@ -154,7 +159,7 @@ static void await_room(struct txn *t)
     if (t->patient && !t->orphan)
         txn_set_deadlines(t);
     if (over_due(t))
-        fail_text(t, NO_ROOM_TEXT);
+        txn_fail_text(t, NO_ROOM_TEXT);
     else
         again(t);
 }
@@ -205,7 +210,6 @@ void txn_fail_or_again(struct txn *t, const struct txn_part *part)
     }
     if (outcome == MACHINE_STALE) /* the view comes a moment later */
         t->tries = t->tries < 2 ? 2 : t->tries < STALE_TRIES_MAX ? t->tries : STALE_TRIES_MAX;
-    t->apart = refused;
     if (t->contends && !over_due(t) && outcome == MACHINE_LOCKED &&
         machine_txn_holder(result, &holder) && holder.stamp != 0) /* else a scan goes first */
         settle(t, TXN_CONTENDED);
@@ -355,8 +359,9 @@ static void commit_back(struct txn *t)
     else if (!over_due(t))
         commit(t); /* decided once, it says so */
     else
-        fail_text(t, "UNCERTAIN no answer from the leader of the transaction's home partition: the "
-                     "transaction may or may not take effect, as a whole");
+        txn_fail_text(
+            t, "UNCERTAIN no answer from the leader of the transaction's home partition: the "
+               "transaction may or may not take effect, as a whole");
 }
 
 static void commit(struct txn *t)
@@ -759,12 +764,12 @@ static void fail_without_stamps(struct txn *t)
 {
     struct front *f = t->front;
     if (shard_stamps_lack(f->shard) != ST_NOSPACE) {
-        fail_text(t, NO_STAMPS_TEXT);
+        txn_fail_text(t, NO_STAMPS_TEXT);
         return;
     }
     if (t->overlay.asks || t->overlay.frees)
         node_ask_reserve(f->node);
-    fail_text(t, DISKFULL_TEXT);
+    txn_fail_text(t, DISKFULL_TEXT);
 }
 
 /* Fails a transaction that holds no locks, if runs have taken it past its deadline. The sender of a
@@ -774,7 +779,7 @@ static bool fails_late(struct txn *t)
     if (front_now_us(t->front) < t->due_us + 2 * (uint64_t)PAUSE_US_MAX ||
         PLANTED(busy_blind_run_late))
         return false;
-    fail_text(t, LATE_TEXT);
+    txn_fail_text(t, LATE_TEXT);
     return true;
 }
 
@@ -811,7 +816,7 @@ void txn_start(struct txn *t)
         return;
     }
     if (renew(t) < 0) {
-        fail_text(t, "NOKEYSPACE the keyspace was dropped meanwhile: nothing was done");
+        txn_fail_text(t, "NOKEYSPACE the keyspace was dropped meanwhile: nothing was done");
         return;
     }
     if (txn_peek(t))
@@ -834,7 +839,7 @@ void txn_start(struct txn *t)
         return;
     }
     if (txn_overlay_count(&t->overlay) == 0) { /* an EXEC of such scripts */
-        fail_text(t, t->overlay.refusal);
+        txn_fail_text(t, t->overlay.refusal);
         return;
     }
     bool refused = !t->blind && t->overlay.refusal[0] != '\0'; /* before it had read any row */

@@ -66,6 +66,10 @@ void txn_free(struct txn *t);
  * be the fault of one of several, or of a hint, txn_apart() says so, and nothing was carried out.
  */
 void txn_set_shared(struct txn *t, struct buffer *requests);
+/* For a shared transaction whose owner retries the requests apart after any failure. It gives up
+ * after half of cluster-timeout, or if it reads much. `reads`: all are MGET, EXISTS or TOUCH; then
+ * it fails rather than lock. */
+void txn_set_tentative(struct txn *t, bool reads);
 /* The time of reruns moves its deadline, but not beyond the earliest time given here: then the
  * sender of a request gives up. */
 void txn_set_last_us(struct txn *t, uint64_t last_us);
@@ -84,7 +88,10 @@ const struct caller *txn_caller(const struct txn *t);
 uint64_t txn_writer(const struct txn *t); /* the caller's, or 0 */
 bool txn_rehomed(const struct txn *t);    /* one of its keyspaces got another layout meanwhile */
 bool txn_apart(const struct txn *t);
-bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH */
+bool txn_is_uncertain(const struct txn *t); /* after TXN_FAILED: it may yet take effect */
+/* After TXN_FAILED: whether the reason is that partitions did not answer, among them this one. */
+bool txn_missed(const struct txn *t, uint16_t partition);
+bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH, or tentative ones */
 void txn_free_all(struct reach *r);
 /* Of keys and values in one partition: more is not sent, lest links are held up. */
 uint64_t txn_part_bytes_max(const struct front *f);

@@ -139,6 +139,12 @@ void txn_set_shared(struct txn *t, struct buffer *requests)
                       (unsigned)(t->requests.len / sizeof(struct txn_request)));
 }
 
+void txn_set_tentative(struct txn *t, bool reads)
+{
+    t->tentative_us = front_now_us(t->front) + timing_command_us(t->front->node) / 2;
+    t->reads = reads;
+}
+
 void txn_set_last_us(struct txn *t, uint64_t last_us)
 {
     t->last_us = last_us < t->last_us ? last_us : t->last_us;
@@ -196,6 +202,19 @@ static bool hint_may_be_at_fault(const struct txn *t)
 bool txn_apart(const struct txn *t)
 {
     return (t->apart && t->requests.len > sizeof(struct txn_request)) || hint_may_be_at_fault(t);
+}
+
+bool txn_is_uncertain(const struct txn *t)
+{
+    return t->uncertain;
+}
+
+bool txn_missed(const struct txn *t, uint16_t partition)
+{
+    for (unsigned i = 0; t->missed && i < txn_part_count(t); i++)
+        if (txn_part_of(t, i)->partition == partition)
+            return txn_part_missed(t, txn_part_of(t, i));
+    return false;
 }
 
 void txn_free(struct txn *t)

@@ -8,7 +8,7 @@
  * still had its locks, so round 2 has waited for its writes.
  *
  * Keys that change all the time would starve the read. So after TRIES_MAX it takes locks like any
- * other transaction. */
+ * other transaction. Pipelined reads that share one fail instead, and each tries by itself. */
 #include "route/txn_private.h"
 
 #include "base/hlc.h"
@@ -22,7 +22,7 @@ static void ask_all(struct txn *t, void (*then)(struct txn *t))
 {
     txn_step_begin(t);
     for (unsigned i = 0; i < txn_part_count(t); i++)
-        CHECK(txn_step_add(t, txn_part_of(t, i), MACHINE_PEEK, 0));
+        CHECK(txn_step_add(t, txn_part_of(t, i), MACHINE_PEEK, t->reads ? MACHINE_TXN_SHORT : 0));
     txn_step_send(t, then);
 }
 
@@ -37,7 +37,11 @@ static bool all_answered(struct txn *t)
 static void try_again(struct txn *t)
 {
     const struct shard *s = t->front->shard;
-    if (++t->peeks == TRIES_MAX)
+    if (++t->peeks == TRIES_MAX && t->reads) {
+        txn_fail_text(t, "TRYAGAIN the keys changed while they were read");
+        return;
+    }
+    if (t->peeks == TRIES_MAX)
         metrics_add(&s->node->metrics[s->id].atomic_reads_locked, 1);
     /* All partitions are reachable, so extend the deadline: each try of many keys takes long. */
     t->due_us = t->last_us;
@@ -102,7 +106,7 @@ static void records_back(struct txn *t)
 
 bool txn_is_read(const struct txn *t)
 {
-    return t->overlay.reads;
+    return t->overlay.reads || t->reads;
 }
 
 bool txn_peek(struct txn *t)

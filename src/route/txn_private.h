@@ -40,6 +40,7 @@ struct txn {
     uint64_t due_us;
     uint64_t last_us;       /* due_us never moves beyond this */
     uint64_t commit_due_us; /* no leader starts its COMMIT from then on */
+    uint64_t tentative_us;  /* when a tentative transaction gives up; else 0 */
     unsigned tries;
     unsigned misses;    /* runs that missed rows */
     unsigned peeks;     /* failed attempts without locks */
@@ -52,6 +53,8 @@ struct txn {
     bool uncertain; /* a COMMIT may have been applied */
     bool recalled;  /* its number was looked up where earlier layouts kept it (recall.h) */
     bool patient;   /* its owner has set no deadline, so waits for memory count against none */
+    bool reads;     /* see txn_set_tentative() */
+    bool missed;    /* it has failed for a partition that did not answer */
     bool apart, contends, rehomed;
     uint64_t yields;        /* txn_set_yields(): the database's bit, while it may yield */
     uint64_t yield_due_us;  /* the deadline of the request that would replace it */
@@ -89,6 +92,7 @@ bool txn_peek(struct txn *t);          /* begins an attempt without locks, or re
 /* Call when rows have come. true: the attempt has ended for lack of memory. */
 bool txn_gives_way(struct txn *t);
 void txn_settle_done(struct txn *t);
+void txn_fail_text(struct txn *t, const char *text);
 void txn_fail_or_again(struct txn *t, const struct txn_part *part);
 
 bool txn_room_take(struct txn *t); /* before an attempt. false: it has to wait */
@@ -118,6 +122,7 @@ void txn_step_send(struct txn *t, void (*then)(struct txn *t));
  * result. */
 enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *part,
                                    struct slice *ret_result);
+bool txn_part_missed(const struct txn *t, const struct txn_part *part); /* asked, but in vain */
 /* Returns the first asked partition with MACHINE_BROKEN or MACHINE_BAD, otherwise the first without
  * MACHINE_DONE, or NULL. For a numbered request MACHINE_STALE goes first: a copy of it may have
  * broken its watches in a newer layout, at another home. */

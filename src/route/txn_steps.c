@@ -8,7 +8,8 @@
 #include "command/front_state.h"
 #include "route/recall.h"
 
-#define ANSWER_HEADS_BYTES (1u << 20)
+#define ANSWER_HEADS_BYTES   (1u << 20)
+#define TENTATIVE_READ_BYTES (4u << 20)
 
 static bool row_lacks_lock(const struct txn_row *row)
 {
@@ -193,6 +194,10 @@ bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint
     part->asked = true;
     if (machine_op_locks(op) || op == MACHINE_PEEK) /* the values of two full partitions fit */
         route_limit_results(t->route, weight_bytes_max(t->front->node) / 2 + ANSWER_HEADS_BYTES);
+    if (t->tentative_us != 0 && (machine_op_locks(op) || op == MACHINE_PEEK)) {
+        route_limit_results(t->route, TENTATIVE_READ_BYTES);
+        route_hurries(t->route, t->tentative_us);
+    }
     machine_write_head(out, &head);
     machine_write_txn(out, &t->id, flags, op == MACHINE_PEEK ? part->puts : t->time, others,
                       other_count);
@@ -243,6 +248,12 @@ enum machine_outcome txn_answer_of(const struct txn *t, const struct txn_part *p
         return MACHINE_BAD;
     *ret_result = result;
     return outcome;
+}
+
+bool txn_part_missed(const struct txn *t, const struct txn_part *part)
+{
+    return part->asked && (route_outcome(t->route, part->item) == ROUTE_UNREACHED ||
+                           route_outcome(t->route, part->item) == ROUTE_UNCERTAIN);
 }
 
 struct txn_part *txn_first_failed(const struct txn *t)
