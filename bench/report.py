@@ -71,7 +71,7 @@ def headline(part: Result) -> Blocks:
             table(["Load", "Command (`N` is `__rand_int__`, `VALUE` is 100 bytes)"], commands, labels=2)]
 
 
-def costs(part: Result, ratios: list[tuple[str, str]], module: str = "costs") -> Blocks:
+def costs(part: Result, ratios: list[tuple[str, str]], module: str = "costs", clients: str = "50 clients") -> Blocks:
     """A row for each case: each server's CPU time and wake-ups a request, and these ratios of CPU time."""
     names, rows = list(part["cases"][0]["rounds"]), []
     for case in part["cases"]:
@@ -81,7 +81,7 @@ def costs(part: Result, ratios: list[tuple[str, str]], module: str = "costs") ->
                      *(cpu_ratio(rounds[a], rounds[b]).text() for a, b in ratios),
                      "/".join(f"{median(rounds[name], 'wakeups'):.3f}" for name in names)])
     return [table(["CPU µs a request", *names, *map("÷".join, ratios), "Wake-ups a request"], rows),
-            text(f"""Lower is better. The load is `redis-benchmark` with 50 clients (`bench/{module}.py`). Times and their ratios use
+            text(f"""Lower is better. The load is `redis-benchmark` with {clients} (`bench/{module}.py`). Times and their ratios use
                  the mean, so that a flush in one round counts. {rounds_line(part)}""")]
 
 
@@ -121,6 +121,15 @@ def replication(part: Result) -> Blocks:
     return [text(f"""All clients connect to one of three nodes with default settings, and write 100 bytes to {part['keys']:,} keys. An
                  `MSET` is a transaction over the partitions of its keys. The figures are the sums of all nodes."""),
             *costs(part, first_to_others(part))]
+
+
+def transactions(part: Result) -> Blocks:
+    first, *variants, peer = part["cases"][0]["rounds"]
+    return [text(f"""Three nodes have default settings, [64 partitions](operations/cluster.md#choose-the-number-of-partitions), or
+                 [one leader](operations/cluster.md#one-leading-node) for all partitions. The keyspace has `ATOMIC yes` and up to
+                 {part['keys']:,} values of 100 bytes. All clients connect to one node: the leader, if there is only one. The peer is a
+                 primary with two asynchronous replicas and `appendfsync always`. The figures are the sums of three processes."""),
+            *costs(part, [(first, peer), *((name, first) for name in variants)], "transactions", "50 clients, or two at depth 32")]
 
 
 def idle(part: Result) -> Blocks:
@@ -373,7 +382,8 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "headline": ("Headline", headline), "shards": ("Several shards", shards), "values": ("Absent keys and large values", values),
     "disk-writes": ("Bytes written to disk", disk_writes), "export": ("Export", export),
     "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
-    "replication": ("The cost of replication", replication), "idle": ("Idle clusters", idle),
+    "replication": ("The cost of replication", replication), "transactions": ("Transactions across partitions", transactions),
+    "idle": ("Idle clusters", idle),
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "trees": ("Pipelined writes of collections", trees), "beyond": ("Beyond memory", beyond_memory),

@@ -254,6 +254,20 @@ class TorcCluster(Server):
         return all(output(self.torc, "-p", str(port), "status") for port in self.ports)
 
 
+class TorcWithOneLeader(TorcCluster):
+    """Node 0 is alone in the leader-zone."""
+
+    def __init__(self, programs: Programs, name: str) -> None:
+        super().__init__(programs, name=name)
+        for node, command in enumerate(self.commands):
+            command += ["--zone", f"zone{node}"]
+
+    def serves(self) -> bool:
+        ask(self.ports[0], "CLUSTER SET leader-zone zone0", "DBSIZE")
+        slots = json.loads(output("redis-cli", "-e", "--json", "-p", str(self.ports[0]), "CLUSTER", "SLOTS"))
+        return {row[2][1] for row in slots} == {self.ports[0]}
+
+
 class TorcAsOneRedis(TorcCluster):
     """A cluster with redis-mode standalone. After start(), node 0 leads the home of database 0."""
     CLUSTER_INFO = "CLUSTER SHOW INFO"

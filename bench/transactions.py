@@ -1,0 +1,32 @@
+"""Measures commands on several partitions: with default settings, with fewer partitions, and with one node that leads all."""
+import functools
+
+import costs
+from costs import KEY, PAIR
+from parts import NO_REWRITE, Plan, Result, running
+from servers import RedisWithReplicas, Server, TorcCluster, TorcWithOneLeader, ask, wait_until
+
+DEEP = "-c 2 -P 32"
+LOADS = [("SET", 15_000, "SET" + PAIR), ("MSET of 10", 3_200, "MSET" + PAIR * 10),
+         ("MSET of 10, depth 32", 3_200, f"{DEEP} MSET" + PAIR * 10), ("MGET of 5, depth 32", 32_000, f"{DEEP} MGET" + f" {KEY}" * 5),
+         ("DEL of 5, depth 32", 1_600, f"{DEEP} DEL" + f" {KEY}" * 5)]  # the last, and short, as it uses up the keys
+
+
+def compare(plan: Plan, servers: list[Server]) -> Result:
+    keys = plan.size(100_000)
+    for server in servers:
+        if isinstance(server, TorcCluster):
+            wait_until("the option ATOMIC", functools.partial(ask, server.ports[0], "KEYSPACE ALTER 0 ATOMIC yes"))
+            wait_until("settled leaders", functools.partial(costs.leaders_stay, server, 0.5 if plan.quick else 2))
+        costs.load(server, max(3200, 2 * keys), f"-P 64 -r {keys} SET" + PAIR)
+        server.settle()
+    return {"keys": keys, "cases": [costs.case(plan, servers, title, requests, f"-r {keys} {command}", fixed=True)
+                                    for title, requests, command in LOADS]}
+
+
+def measure(plan: Plan) -> Result:
+    name, program = ("Valkey", plan.programs.valkey) if plan.programs.valkey else ("Redis", plan.programs.redis)
+    others = [TorcCluster(plan.programs, "--partitions", "64", name="64 partitions"), TorcWithOneLeader(plan.programs, name="One leader"),
+              RedisWithReplicas(name, program, *NO_REWRITE, "--appendfsync", "always")]
+    with running(TorcCluster(plan.programs), others) as servers:
+        return compare(plan, servers)
