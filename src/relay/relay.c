@@ -409,8 +409,7 @@ bool relay_may_ask(struct session *s, struct call *c)
     if (unlikely(r->view->removed))
         reply_removed(c, r->view);
     else if (unlikely(!r->view->clock_ok) && (c->command->flags & CMD_WRITE))
-        reply_error(c, "CLOCKSKEW this node's clock is further from the others' than "
-                       "max-clock-skew: it accepts no writes");
+        reply_error(c, RELAY_CLOCKSKEW_TEXT);
     else if (unlikely(r->spaces.keyspace[c->db] == 0))
         reply_error(c, "ERR database %u is not a keyspace of this cluster", c->db);
     else

@@ -23,6 +23,10 @@
 #include "route/route.h"
 #include "route/txn.h"
 
+#define RELAY_CLOCKSKEW_TEXT                                                                      \
+    "CLOCKSKEW this node's clock is further from the others' than max-clock-skew: it accepts no " \
+    "writes"
+
 enum relay_merge {
     RELAY_NONE,   /* not at all: the command is a transaction when its keys are apart */
     RELAY_PLAIN,  /* one item, its reply */

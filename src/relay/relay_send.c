@@ -127,7 +127,7 @@ void relay_resume(struct gather *g)
 {
     struct relay *y = container_of(g, struct relay, gather);
     if (y->txns != NULL && !y->paused) {
-        if (relay_send(g))
+        if (!relay_txns_wait(y) && relay_send(g))
             gather_back(g);
         return;
     }

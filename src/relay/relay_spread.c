@@ -36,14 +36,8 @@ void relay_set_contended(struct session *s)
 
 void relay_note_crowd(struct session *s)
 {
-    unsigned count = 0;
-    if (s->front->node->partitions > CROWD_PARTITIONS_MAX)
-        return;
-    list_foreach (node, &s->front->reach->txns)
-        if (++count == CROWD_TXNS) {
-            relay_set_contended(s);
-            return;
-        }
+    if (s->front->node->partitions <= CROWD_PARTITIONS_MAX && txn_is_crowded(s->front, CROWD_TXNS))
+        relay_set_contended(s);
 }
 
 bool relay_is_contended(struct session *s, const struct call *c)

@@ -16,8 +16,9 @@
 #define ARGUMENT_BYTES_MAX (256u << 10)
 /* A connection's window is the number of requests in an attempt. It is estimated from the last
  * attempt, so that one takes this part of cluster-timeout. */
-#define WINDOW_PART  4
-#define WINDOW_FIRST 8
+#define WINDOW_PART   4
+#define WINDOW_FIRST  8
+#define PAUSE_POLL_US 10000
 
 enum kind { KIND_ALONE, KIND_WRITES, KIND_READS, KIND_PEEKS };
 
@@ -27,6 +28,9 @@ struct relay_txns {
     struct buffer requests;
     enum kind kind;
     struct caller *caller;
+    uint64_t admitted_us, users_epoch; /* when they were gathered */
+    struct relay *relay;
+    struct env_timer timer; /* during CLIENT PAUSE */
     uint64_t keys, argument_bytes, counted_bytes;
     unsigned next;         /* the request whose reply comes next */
     unsigned first, end;   /* the requests of the attempt */
@@ -92,8 +96,12 @@ enum verdict relay_txns_add(struct relay *y, const struct call *c, struct buffer
     struct session *s = y->gather.session;
     if (y->txns == NULL) {
         y->txns = mem_alloc(sizeof(*y->txns));
-        *y->txns = (struct relay_txns){
-            .kind = kind_of(s, c), .caller = caller_copy(c->caller), .most = LANE_TXN_REQUESTS_MAX};
+        *y->txns = (struct relay_txns){.kind = kind_of(s, c),
+                                       .caller = caller_copy(c->caller),
+                                       .relay = y,
+                                       .admitted_us = s->shard->now_us,
+                                       .users_epoch = s->front->users_epoch,
+                                       .most = LANE_TXN_REQUESTS_MAX};
     }
     struct relay_txns *t = y->txns;
     bool shares = t->kind != KIND_ALONE && has_room(t, c);
@@ -114,6 +122,9 @@ enum verdict relay_txns_add(struct relay *y, const struct call *c, struct buffer
 void relay_txns_free(struct relay *y)
 {
     struct relay_txns *t = y->txns;
+    struct env *env = y->gather.front->shard->env;
+    if (t->timer.armed)
+        env->ops->timer_cancel(env, &t->timer);
     for (unsigned n = 0; n < request_count(t); n++)
         buffer_free(request_of(t, n));
     budget_count(&y->gather.front->node->large.budget, BUDGET_HELD, &t->counted_bytes, 0);
@@ -176,6 +187,45 @@ static unsigned attempt_size(const struct relay_txns *t, const struct session *s
     return size < left ? size : left;
 }
 
+static bool may_write(const struct relay_txns *t)
+{
+    return t->kind == KIND_WRITES || t->kind == KIND_ALONE;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    relay_resume(&container_of(timer, struct relay_txns, timer)->relay->gather);
+}
+
+bool relay_txns_wait(struct relay *y)
+{
+    struct session *s = y->gather.session;
+    struct env *env = s->shard->env;
+    if (s->front->pause_until_us == 0 || !(s->front->pause_all || may_write(y->txns)))
+        return false;
+    abandoned_suspect(s);
+    session_budget_reserve(s, 0);
+    y->txns->timer.fire = on_timer;
+    env->ops->timer(env, &y->txns->timer, front_now_us(s->front) + PAUSE_POLL_US);
+    return true;
+}
+
+/* Why a later attempt must not begin, or NULL. Like any command in flight, the requests keep their
+ * rights for cluster-timeout. */
+static const char *late_refusal(const struct relay_txns *t, struct session *s)
+{
+    struct front *f = s->front;
+    abandoned_look(s);
+    if (s->abandoned)
+        return abandoned_refusal(s);
+    if (may_write(t) && !f->reach->view->clock_ok)
+        return RELAY_CLOCKSKEW_TEXT;
+    if (f->users_epoch != t->users_epoch && !s->unrestricted &&
+        front_now_us(f) >= t->admitted_us + timing_command_us(f->node))
+        return "TRYAGAIN the users changed while the command waited: it was not carried out";
+    return NULL;
+}
+
 static bool refuse(struct relay_txns *t, const char *text)
 {
     buffer_printf(&t->refusal, "-%s\r\n", text);
@@ -189,10 +239,9 @@ bool relay_txns_attempt(struct relay *y)
     bool keeps_deadline = t->end > 0 && request_count(t) == 1; /* see docs/guarantees.md */
     if (!keeps_deadline)
         y->begin_us = front_now_us(s->front);
-    if (t->end > 0)
-        abandoned_look(s);
-    if (s->abandoned)
-        return refuse(t, abandoned_refusal(s));
+    const char *refusal = t->end > 0 ? late_refusal(t, s) : NULL;
+    if (refusal != NULL)
+        return refuse(t, refusal);
     t->first = t->next;
     t->end = t->first + attempt_size(t, s);
     if (t->kind != KIND_PEEKS && !t->avoids_lane && s->shard->now_us < s->contended_until_us) {
@@ -245,6 +294,7 @@ static bool take_back(struct relay *y)
         buffer_append_slice(request_of(t, t->first + item),
                             opened(route_command(y->route, item)).rest.left);
     y->gather.session->contended_until_us = 0;
+    txn_note_stall(f);
     t->avoids_lane = true;
     t->most = 1;
     return true;
@@ -257,7 +307,8 @@ static bool take_result(struct relay *y)
     enum machine_outcome outcome;
     t->reply = txn_result(y->txn);
     if (txn_outcome(y->txn) != TXN_DONE) {
-        t->most = 1;
+        bool changed = t->kind == KIND_PEEKS && !txn_apart(y->txn); /* fewer keys may hold still */
+        t->most = changed ? (t->end - t->first) / 2 : 1;
         return txn_is_uncertain(y->txn);
     }
     if (t->next == t->first)
@@ -275,8 +326,13 @@ static bool take_result(struct relay *y)
 static void window_update(const struct relay *y)
 {
     struct session *s = y->gather.session;
-    uint64_t window = (y->txns->end - y->txns->first) * timing_command_us(s->front->node) /
-                      WINDOW_PART / (front_now_us(s->front) - y->begin_us + 1);
+    uint64_t size = y->txns->end - y->txns->first;
+    uint64_t window = size * timing_command_us(s->front->node) / WINDOW_PART /
+                      (front_now_us(s->front) - y->begin_us + 1);
+    if (y->txns->kind == KIND_PEEKS && y->txn != NULL) { /* one key that changes fails them all */
+        uint64_t most = txn_outcome(y->txn) == TXN_DONE ? size + (s->txn_window ?: size) : size / 2;
+        window = window < most ? window : most;
+    }
     s->txn_window = window < 2 ? 2 : window > UINT8_MAX ? UINT8_MAX : window;
 }
 

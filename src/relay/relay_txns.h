@@ -18,6 +18,8 @@
 bool relay_txns_join(struct session *s, const struct call *c);
 /* Gathers the command's transaction, and takes its bytes over. */
 enum verdict relay_txns_add(struct relay *y, const struct call *c, struct buffer *bytes);
+/* Whether CLIENT PAUSE holds the next attempt back. Then relay_resume() is called again later. */
+bool relay_txns_wait(struct relay *y);
 /* Makes the next attempt's y->txn or y->route. Returns false if the requests are refused instead.
  */
 bool relay_txns_attempt(struct relay *y);

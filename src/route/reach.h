@@ -73,6 +73,7 @@ struct reach_part {            /* of a partition that is led here, as to transac
     uint64_t scans_us;         /* one at least since then */
     unsigned lanes_first;      /* lanes that hold back plain writes and LOCKs (lane.h) */
     uint64_t lane_moved_us;    /* a lane last began or finished something */
+    uint64_t missed_until_us;  /* until then, it has recently not answered a transaction */
     uint64_t lingers_until_us; /* until then, a transaction counts as slow to unlock */
     bool clean;                /* the sweep found nothing, and no step was proposed since */
     struct reach_shown *shown; /* route_shown.c's, of a quorum keyspace; NULL: nothing yet */
@@ -130,16 +131,17 @@ struct reach {
     struct map64 *peers;           /* struct reach_peer, by node */
     unsigned refresh_next; /* rpc_deadline.c's: the place among the view's peers to go on from */
     uint64_t rpc_last;
-    uint64_t rpc_twice;        /* ids up to this one may be another life's too; 0: none */
-    unsigned unsent;           /* of them, answered, but there is no link for that */
-    bool answered_long;        /* until then, reads do not check their link for room */
-    uint64_t large_strings[8]; /* hashes of keys that were lately extended (relay/relay.c) */
-    unsigned answering;        /* struct incoming */
-    unsigned queued;           /* of them, whose askers hear now and then that they wait */
-    struct list_head txns;     /* struct txn: coordinated here */
-    uint64_t txn_bytes;        /* the memory that recent ones have needed (txn_room.c) */
-    struct map64 *lanes;       /* lane.c's */
-    struct map64 *lane_txns;   /* lane_txn.c's */
+    uint64_t rpc_twice;         /* ids up to this one may be another life's too; 0: none */
+    unsigned unsent;            /* of them, answered, but there is no link for that */
+    bool answered_long;         /* until then, reads do not check their link for room */
+    uint64_t large_strings[8];  /* hashes of keys that were lately extended (relay/relay.c) */
+    unsigned answering;         /* struct incoming */
+    unsigned queued;            /* of them, whose askers hear now and then that they wait */
+    struct list_head txns;      /* struct txn: coordinated here */
+    uint64_t txn_bytes;         /* the memory that recent ones have needed (txn_room.c) */
+    uint64_t no_crowd_until_us; /* txn_note_stall() */
+    struct map64 *lanes;        /* lane.c's */
+    struct map64 *lane_txns;    /* lane_txn.c's */
     struct txn_hints *hints;
     struct list_head tails;   /* struct txn_tail: decided, being resolved */
     struct list_head pushes;  /* struct txn_push */

@@ -113,6 +113,26 @@ static void refuse_long(struct txn *t)
     refuse_limit(t, text);
 }
 
+static void note_missed(struct txn *t)
+{
+    struct front *f = t->front;
+    t->missed = true;
+    txn_note_stall(f);
+    for (unsigned i = 0; i < txn_part_count(t); i++)
+        if (txn_part_missed(t, txn_part_of(t, i)))
+            f->reach->parts[txn_part_of(t, i)->partition].missed_until_us =
+                front_now_us(f) + timing_command_us(f->node);
+}
+
+void txn_fail_unlocked(struct txn *t, uint16_t partition)
+{
+    char text[128];
+    snprintf(text, sizeof(text),
+             "CLUSTERDOWN partition %u could not be locked in time: nothing was carried out",
+             partition);
+    txn_fail_text(t, text);
+}
+
 /* The partition's answer is not one to go on with: its reply. */
 static void fail_part(struct txn *t, const struct txn_part *part)
 {
@@ -120,9 +140,9 @@ static void fail_part(struct txn *t, const struct txn_part *part)
     struct slice result;
     enum machine_outcome outcome = txn_answer_of(t, part, &result);
     enum route_outcome route = route_outcome(t->route, part->item);
-    char text[128];
     t->apart = !t->uncertain;
-    t->missed = txn_part_missed(t, part);
+    if (txn_part_missed(t, part))
+        note_missed(t);
     buffer_clear(&t->result);
     if (route == ROUTE_DONE && outcome == MACHINE_BAD && result.len > 0) {
         buffer_append_slice(&t->result, result);
@@ -130,10 +150,7 @@ static void fail_part(struct txn *t, const struct txn_part *part)
         route_item_error(t->route, part->item, &m->reply);
         machine_reply_move(m, &t->result);
     } else {
-        snprintf(text, sizeof(text),
-                 "CLUSTERDOWN partition %u could not be locked in time: nothing was carried out",
-                 part->partition);
-        txn_fail_text(t, text);
+        txn_fail_unlocked(t, part->partition);
     }
     settle(t, TXN_FAILED);
 }
@@ -649,6 +666,18 @@ static void read_nodes(struct txn *t)
     txn_step_send(t, nodes_back);
 }
 
+/* A lane's retry does not wait for a partition that has just timed out, or each would stop the
+ * lane. */
+static bool fails_at_once(struct txn *t, uint16_t partition)
+{
+    if (t->overlay.shared == NULL || !t->overlay.shared[0].retried ||
+        front_now_us(t->front) >= t->front->reach->parts[partition].missed_until_us)
+        return false;
+    txn_fail_unlocked(t, partition);
+    release(t);
+    return true;
+}
+
 /* The next step towards knowing all rows: first the locks, then the nodes. */
 static void gather(struct txn *t)
 {
@@ -662,6 +691,9 @@ static void gather(struct txn *t)
     }
     if (txn_gives_way(t))
         return;
+    for (unsigned i = 0; i < txn_part_count(t); i++)
+        if (!txn_part_of(t, i)->sent && fails_at_once(t, txn_part_of(t, i)->partition))
+            return;
     for (unsigned i = 0; i < txn_part_count(t); i++) {
         const struct txn_part *part = txn_part_of(t, i);
         if (part_lacks_locks(t, part)) {

@@ -92,6 +92,11 @@ bool txn_is_uncertain(const struct txn *t); /* after TXN_FAILED: it may yet take
 /* After TXN_FAILED: whether the reason is that partitions did not answer, among them this one. */
 bool txn_missed(const struct txn *t, uint16_t partition);
 bool txn_is_read(const struct txn *t); /* one MGET, EXISTS or TOUCH, or tentative ones */
+/* Whether this shard has just begun `count` transactions that are still under way. For a while
+ * after txn_note_stall() it says no: they may only be waiting for a partition that does not answer.
+ */
+bool txn_is_crowded(const struct front *f, unsigned count);
+void txn_note_stall(struct front *f);
 void txn_free_all(struct reach *r);
 /* Of keys and values in one partition: more is not sent, lest links are held up. */
 uint64_t txn_part_bytes_max(const struct front *f);

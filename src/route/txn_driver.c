@@ -15,6 +15,9 @@
 #include "route/txn_hints.h"
 #include "route/txn_tail.h"
 
+#define YOUNG_US       100000
+#define STALL_TIMEOUTS 3
+
 static void destroy(struct txn *t)
 {
     struct env *env = t->front->shard->env;
@@ -77,6 +80,7 @@ struct txn *txn_create(struct front *f, struct buffer *bytes)
 {
     struct txn *t = mem_zalloc(sizeof(*t));
     t->front = f;
+    t->begin_us = f->shard->now_us;
     t->bytes = *bytes;
     *bytes = (struct buffer){0};
     t->last_us = t->commit_due_us = UINT64_MAX;
@@ -237,6 +241,22 @@ bool txn_coordinated(const struct reach *r, const struct machine_txn *id)
             return !t->settled && t->then != txn_start; /* else it has released its locks */
     }
     return false;
+}
+
+bool txn_is_crowded(const struct front *f, unsigned count)
+{
+    uint64_t now_us = f->shard->now_us;
+    if (now_us < f->reach->no_crowd_until_us)
+        return false;
+    list_foreach (node, &f->reach->txns)
+        if (now_us < list_entry(node, struct txn, link)->begin_us + YOUNG_US && --count == 0)
+            return true;
+    return false;
+}
+
+void txn_note_stall(struct front *f)
+{
+    f->reach->no_crowd_until_us = front_now_us(f) + STALL_TIMEOUTS * timing_command_us(f->node);
 }
 
 void txn_free_all(struct reach *r)

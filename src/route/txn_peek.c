@@ -8,7 +8,8 @@
  * still had its locks, so round 2 has waited for its writes.
  *
  * Keys that change all the time would starve the read. So after TRIES_MAX it takes locks like any
- * other transaction. Pipelined reads that share one fail instead, and each tries by itself. */
+ * other transaction. Pipelined reads that share one fail instead, and are retried in smaller
+ * groups. */
 #include "route/txn_private.h"
 
 #include "base/hlc.h"

@@ -37,7 +37,7 @@ struct txn {
     uint64_t time; /* the stamp at which the commands run */
     struct txn_clock clock;
     uint64_t late; /* the stamp of a partition that rejected this node's stamp as too old */
-    uint64_t due_us;
+    uint64_t begin_us, due_us;
     uint64_t last_us;       /* due_us never moves beyond this */
     uint64_t commit_due_us; /* no leader starts its COMMIT from then on */
     uint64_t tentative_us;  /* when a tentative transaction gives up; else 0 */
@@ -93,6 +93,7 @@ bool txn_peek(struct txn *t);          /* begins an attempt without locks, or re
 bool txn_gives_way(struct txn *t);
 void txn_settle_done(struct txn *t);
 void txn_fail_text(struct txn *t, const char *text);
+void txn_fail_unlocked(struct txn *t, uint16_t partition);
 void txn_fail_or_again(struct txn *t, const struct txn_part *part);
 
 bool txn_room_take(struct txn *t); /* before an attempt. false: it has to wait */

@@ -185,6 +185,54 @@ static void test_lost_partition_fails_no_other_client(void **state)
     end(c);
 }
 
+static void test_undeclared_keys_stop_the_lane_once(void **state)
+{
+    struct client *c = contended(start(8));
+    lose_partition(tag(1));
+    uint64_t begin_us = world_now_us(rig.world);
+    for (unsigned n = 0; n < 4; n++)
+        say(c, "EVAL \"return redis.call('INCR', '%c')\" 2 %c %c", tag(n < 3 ? 1 : 2), tag(2),
+            tag(3));
+    for (unsigned n = 0; n < 4; n++)
+        expect(c, n < 3 ? "-CLUSTERDOWN" : ":1");
+    assert_true(world_now_us(rig.world) - begin_us < 7 * SECOND_US);
+    end(c);
+}
+
+static void test_stuck_transactions_are_no_crowd(void **state)
+{
+    struct client *c = start(9), *stuck[4];
+    lose_partition(tag(0));
+    for (unsigned n = 0; n < ARRAY_SIZE(stuck); n++) {
+        stuck[n] = client_connect(&rig, OUTSIDER);
+        say(stuck[n], "MSET {%c}%u 1 {%c}%u 1", tag(0), n, tag(1), n);
+    }
+    rig_run(&rig, SECOND_US);
+    uint64_t begin_us = world_now_us(rig.world);
+    say(c, "MSET %c 1 %c 1", tag(2), tag(3));
+    expect(c, "+OK");
+    assert_true(world_now_us(rig.world) - begin_us < SECOND_US);
+    for (unsigned n = 0; n < ARRAY_SIZE(stuck); n++)
+        client_free(stuck[n]);
+    end(c);
+}
+
+static void test_client_pause_holds_later_windows(void **state)
+{
+    struct client *c = start(10), *other = client_connect(&rig, OUTSIDER);
+    for (unsigned n = 0; n < 20; n++)
+        say(c, "MSET {a}%u 1 {b}%u 1", n, n);
+    while (c->session->gather == NULL)
+        rig_run(&rig, 10);
+    client_expect(other, "CLIENT PAUSE 8000 WRITE", "+OK\r\n");
+    rig_run(&rig, SECOND_US);
+    client_expect(other, "EXISTS {a}19", ":0\r\n");
+    for (unsigned n = 0; n < 20; n++)
+        expect(c, "+OK");
+    client_free(other);
+    end(c);
+}
+
 static uint64_t left_long_ago(void *host)
 {
     return 20 * SECOND_US;
@@ -219,6 +267,9 @@ int main(void)
         cmocka_unit_test(test_lost_partition_fails_only_its_requests),
         cmocka_unit_test(test_lost_lane_fails_only_its_partitions_requests),
         cmocka_unit_test(test_lost_partition_fails_no_other_client),
+        cmocka_unit_test(test_undeclared_keys_stop_the_lane_once),
+        cmocka_unit_test(test_stuck_transactions_are_no_crowd),
+        cmocka_unit_test(test_client_pause_holds_later_windows),
         cmocka_unit_test(test_abandoned_requests_do_not_begin),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
