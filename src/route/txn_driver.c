@@ -1,4 +1,4 @@
-/* The public functions of a transaction (txn.h), and the loop that runs the steps of txn.c.
+/* The public functions of a transaction (txn.h), and the loop that runs its steps.
  *
  * A step stores the next one in `then`. That runs when the route completes or the timer fires, or
  * at once if the step has set `ready`. The owner is called, or an orphan freed, only after the

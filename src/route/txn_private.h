@@ -1,7 +1,11 @@
 /* Internals shared by txn*.c:
  *
  *   txn_driver.c  the lifetime of a transaction, and the loop that runs its steps
- *   txn.c         the protocol: locks, commands, intents, the decision
+ *   txn_start.c   begins an attempt
+ *   txn_lock.c    locks and reads rows, and runs the commands
+ *   txn_commit.c  intents and the decision
+ *   txn.c         ends an attempt: outcomes, errors and retries
+ *   txn_yield.c   hands a script over to a lane
  *   txn_peek.c    reads in two rounds, without locks
  *   txn_room.c    counts the rows in the node's budget
  *   txn_steps.c   encodes each step's requests to the partitions, and decodes their answers */
@@ -13,6 +17,13 @@
 #include "route/txn.h"
 #include "route/txn_clock.h"
 #include "route/txn_overlay.h"
+
+#define TXN_PAUSE_US_MAX         40000 /* before another try */
+#define TXN_SHARED_CONFLICTS_MAX 3     /* tries that meet locks; then it locks in order, too */
+#define TXN_NO_STAMPS_TEXT       "TRYAGAIN the node's clock reservation is not renewed yet"
+#define TXN_LATE_TEXT                                                                        \
+    "TRYAGAIN the transaction, or long commands before it, ran for all of cluster-timeout: " \
+    "nothing was carried out; give its keys one {hash tag}, or use a keyspace with PARTITIONS 1"
 
 struct txn_part { /* a participating partition */
     uint16_t partition;
@@ -87,18 +98,58 @@ static inline const struct txn_request *txn_requests(const struct txn *t)
 }
 
 void txn_set_deadlines(struct txn *t); /* counted from now */
-void txn_start(struct txn *t);         /* the first step of each attempt */
 bool txn_peek(struct txn *t);          /* begins an attempt without locks, or returns false */
+
+/* --- txn_start.c --- */
+
+uint64_t txn_stamp_make(struct txn *t);
+void txn_start(struct txn *t); /* the first step of each attempt */
+
+/* --- txn_lock.c --- */
+
+bool txn_may_write(struct txn *t);
+bool txn_puts_off(struct txn *t, void (*then)(struct txn *t));
+void txn_lock_first(struct txn *t);
+
+/* --- txn_commit.c --- */
+
+void txn_commit(struct txn *t);
+void txn_intend(struct txn *t);
+void txn_read_release(struct txn *t);
+
+/* --- txn_yield.c --- */
+
+bool txn_yields_at_start(struct txn *t);
+bool txn_fetches_too_long(const struct txn *t);
+bool txn_try_yield(struct txn *t);
+
+/* --- txn.c --- */
+
+void txn_settle(struct txn *t, enum txn_outcome outcome);
+void txn_settle_done(struct txn *t);
+bool txn_is_overdue(const struct txn *t);
+void txn_release(struct txn *t);
+void txn_fail_text(struct txn *t, const char *text);
+void txn_refuse(struct txn *t, const char *text);
+void txn_refuse_long(struct txn *t);
+void txn_fail_unlocked(struct txn *t, uint16_t partition);
+void txn_fail_part(struct txn *t, const struct txn_part *part);
+void txn_again(struct txn *t);
+void txn_await_room(struct txn *t);
 /* Call when rows have come. true: the attempt has ended for lack of memory. */
 bool txn_gives_way(struct txn *t);
-void txn_settle_done(struct txn *t);
-void txn_fail_text(struct txn *t, const char *text);
-void txn_fail_unlocked(struct txn *t, uint16_t partition);
 void txn_fail_or_again(struct txn *t, const struct txn_part *part);
+void txn_refused_again(struct txn *t, const struct txn_part *home, enum machine_outcome outcome,
+                       struct slice result);
+void txn_refuse_limit(struct txn *t, const char *text);
+
+/* --- txn_room.c --- */
 
 bool txn_room_take(struct txn *t); /* before an attempt. false: it has to wait */
 bool txn_room_keep(struct txn *t); /* when rows have come. false: the attempt has to end */
 void txn_room_end(struct txn *t);
+
+/* --- txn_steps.c --- */
 
 /* Builds `parts` from the overlay's rows, and chooses the home. */
 void txn_parts_make(struct txn *t);
