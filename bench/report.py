@@ -322,6 +322,14 @@ def long_commands(part: Result) -> Blocks:
             table(["Command", "Keys", "Size", "CPU ms, a tenth", "CPU ms", "Ratio"], rows)]
 
 
+def edits(part: Result) -> Blocks:
+    rows = ([one["title"], one["server"], f"{one['nodes']}", f"{one['short_us']:,.1f}", f"{one['long_us']:,.1f}",
+             f"{one['long_us'] / one['short_us']:.1f}"] for one in part["rows"])
+    return [text(f"""One client changes random bits of a bitmap, at depth {part['depth']}. CPU time is that of all nodes for one request.
+                 On three nodes Torc runs as one Redis, and the others have two asynchronous replicas."""),
+            table(["Request", "Server", "Nodes", "CPU µs, 1 kB", "CPU µs, 12 MB", "Ratio"], rows, labels=2)]
+
+
 def huge_key(part: Result) -> Blocks:
     def neighbour(when: str) -> str:
         return f"{part[when]['p99']:.1f} / {part[when]['max']:.1f} ms"
@@ -374,7 +382,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "one-redis": ("Three nodes as one Redis", one_redis),
     "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move), "siblings": ("Siblings", siblings),
-    "feed": ("The change feed", feed), "long": ("Long commands", long_commands),
+    "feed": ("The change feed", feed), "long": ("Long commands", long_commands), "edits": ("Edits of a long string", edits),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
 SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"

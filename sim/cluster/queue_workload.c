@@ -5,6 +5,7 @@
  * So is `limits`, with those of limits_clients.h, and with nodes that use CPU time.
  * So is `home`, with those of home_clients.h, and `atomic`, with those of atomic_clients.h.
  * The workload `deferred` is `queue` on a standalone node, plus the clients of deferred_client.h.
+ * The workload `edits` is `queue`, plus the clients of edits_client.h.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
  * pass cluster_trees.h, or the run fails as `trees`.
@@ -20,6 +21,7 @@
 #include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_trees.h"
 #include "sim/cluster/deferred_client.h"
+#include "sim/cluster/edits_client.h"
 #include "sim/cluster/etcd_clients.h"
 #include "sim/cluster/feed_clients.h"
 #include "sim/cluster/home_clients.h"
@@ -46,6 +48,8 @@ struct run {
     struct queue_bulk bulks[2];
     struct deferred_client piped[3];
     unsigned piped_count;
+    struct edits_client editors[3];
+    unsigned editor_count;
     struct queue_serial *serial;
     struct etcd_clients *etcd;     /* NULL except in the workload `etcd` */
     struct feed_clients *feed;     /* NULL except in the workload `feed` */
@@ -124,6 +128,13 @@ static void begin_deferred(struct run *r)
         deferred_client_begin(&r->piped[r->piped_count++], &r->scene);
 }
 
+static void begin_edits(struct run *r)
+{
+    begin_queue(r);
+    while (r->editor_count < ARRAY_SIZE(r->editors))
+        edits_client_begin(&r->editors[r->editor_count++], &r->scene);
+}
+
 static void begin_feed(struct run *r)
 {
     struct queue_scene *scene = &r->scene;
@@ -169,6 +180,8 @@ static void end_clients(struct run *r)
         queue_client_end(&r->bulks[i].client);
     for (unsigned i = 0; i < r->piped_count; i++)
         queue_client_end(&r->piped[i].client);
+    for (unsigned i = 0; i < r->editor_count; i++)
+        queue_client_end(&r->editors[i].client);
 }
 
 static void *create(void (*begin_clients)(struct run *r), struct world *w, struct net **ret_net,
@@ -373,6 +386,7 @@ static void end(void *run, struct workload_counts *ret_counts)
 WORKLOAD(queue, 500, finished,
          "job queues, blocking pops and large collections, on one node or three");
 WORKLOAD(deferred, 500, finished, "job queues and long pipelines on collections, on one node");
+WORKLOAD(edits, 500, finished, "job queues and edits of strings in place, on one node or three");
 WORKLOAD(etcd, 300, finished,
          "etcd's API: keys, transactions, leases and watches, on one node or three");
 WORKLOAD(home, 300, finished,

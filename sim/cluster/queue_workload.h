@@ -11,3 +11,4 @@ extern const struct workload workload_home;
 extern const struct workload workload_atomic;
 extern const struct workload workload_feed;
 extern const struct workload workload_limits;
+extern const struct workload workload_edits;

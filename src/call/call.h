@@ -103,7 +103,8 @@ struct call {
     bool parked;          /* the handler has parked the session: run again when it is woken */
     bool short_of_memory; /* CMD_NODES: a reply above budget_reply_bytes() ends as ST_LIMIT */
     bool in_exec, in_script;
-    bool looks; /* its place's read() is for later: no hit or miss */
+    bool reads_parts; /* its place's read() may give a header, and the bytes by read_part() */
+    bool looks;       /* its place's read() is for later: no hit or miss */
 };
 
 /* --- arguments --- */

@@ -122,6 +122,11 @@ void history_write_alone(struct shard *s, const struct key *key, const struct re
         commit_alone(s);
 }
 
+bool history_covers(const struct shard *s, const struct key *key)
+{
+    return history_of_key(s, key).id != 0;
+}
+
 bool history_resident(struct call *c, const struct key *key)
 {
     const struct history h = history_of_key(c->shard, key);

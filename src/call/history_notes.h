@@ -22,6 +22,7 @@ void history_commit(struct shard *s, struct group_apply *apply, uint64_t values_
 
 /* Writes or deletes the key, with its event. */
 void history_write_alone(struct shard *s, const struct key *key, const struct record *record);
+bool history_covers(const struct shard *s, const struct key *key); /* its keyspace has one */
 /* Whether all rows that a write of the key reads are in memory. Adds cold ones to c->cold. A write
  * is correct without this check, but may block its shard on the disk. */
 bool history_resident(struct call *c, const struct key *key);

@@ -28,6 +28,12 @@ struct call_place_ops {
      * have been read. */
     void (*put)(struct call *c, const struct key *key, const struct record *record);
     void (*delete)(struct call *c, const struct key *key);
+    /* Edits a string. `base` is record_make() of what read() gave. NULL: it is put whole. */
+    void (*edit)(struct call *c, const struct key *key, const struct record *base,
+                 const struct edit *edit);
+    /* As edit_read(), where read() gave a header for c->reads_parts. NULL if it never does. */
+    void (*read_part)(struct call *c, const struct key *key, uint64_t offset, size_t len,
+                      uint8_t *to);
     struct key (*key)(struct call *c, unsigned db, struct slice bytes);
     /* Called by call_refuse(). NULL if the place cannot undo writes. */
     void (*refuse)(struct call *c, enum refusal_kind kind, const char *text);

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
+#include "base/edit.h"
 #include "base/list.h"
 #include "base/slice.h"
 #include "raft/raft.h"
@@ -76,6 +77,9 @@ void group_put(struct group_apply *apply, const struct key *key, struct slice va
                uint64_t expire_ms); /* 0: never */
 /* The same for what record_make() made. */
 void group_write(struct group_apply *apply, const struct key *key, const struct record *record);
+/* Edits a string. `base` is record_make() of its present value and expiry. */
+void group_edit(struct group_apply *apply, const struct key *key, const struct record *base,
+                const struct edit *edit);
 void group_delete(struct group_apply *apply, const struct key *key);
 
 /* Whether this replica proposed the entry, and still leads: of all that apply it one at most did.

@@ -41,7 +41,7 @@
 static void entry_begin(struct group *g)
 {
     struct buffer *entry = &group_awake(g)->entry;
-    g->work->entry_weight = 0;
+    g->work->entry_weight = g->work->entry_edits = 0;
     buffer_clear(entry);
     buffer_append_u8(entry, ENTRY_FORMAT);
     buffer_append_u64(entry, 0); /* the stamp */
@@ -213,6 +213,7 @@ static void barrier_pass(struct group *g)
     w->entry = entry;
     w->entry_count = count;
     w->entry_weight = weight;
+    w->entry_edits = 0;
     list_splice_back(&w->queued, &queued);
 }
 
@@ -307,26 +308,41 @@ int group_get_read(struct group_apply *apply, const struct key *key, struct reco
  * counter is the entry's index, and no count of what was written: a command for a keyspace that was
  * dropped meanwhile may find its rows here, and not there (machine/machine.h), and replicas are
  * compared with their counters. */
+static inline struct record stamped(struct group_apply *apply, const struct key *key,
+                                    const struct record *record)
+{
+    struct group *g = apply->group;
+    struct record put = *record;
+    CHECK(key->partition == g->partition);
+    put.actor = NODE_ACTOR_GROUP;
+    put.counter = apply->index;
+    put.stamp = apply->stamp;
+    engine_partition(g->shard->engine, g->partition)->counter = apply->index;
+    g->rows_used++;
+    metrics_add(&g->shard->writes, 1);
+    return put;
+}
+
 void group_write(struct group_apply *apply, const struct key *key, const struct record *record)
 {
     struct group *g = apply->group;
-    struct engine_partition *p = engine_partition(g->shard->engine, g->partition);
-    CHECK(key->partition == g->partition);
     if (unlikely(record->flags & RECORD_TYPED))
         shard_upgrade_directory(g->shard);
     if (unlikely(fenced_row(key->keyspace, key->bytes, record)))
         shard_fence_directory(g->shard);
     if (record->flags & RECORD_TOMBSTONE)
         node_ask_reserve(g->shard->node);
-    struct record put = *record;
-    put.actor = NODE_ACTOR_GROUP;
-    put.counter = apply->index;
-    put.stamp = apply->stamp;
-    p->counter = apply->index;
-    g->rows_used++;
+    const struct record put = stamped(apply, key, record);
     engine_put(g->shard->engine, key, &put);
-    metrics_add(&g->shard->writes, 1);
     shard_tell_watchers(g->shard, key);
+}
+
+void group_edit(struct group_apply *apply, const struct key *key, const struct record *base,
+                const struct edit *edit)
+{
+    struct record put = stamped(apply, key, base);
+    engine_edit(apply->group->shard->engine, key, &put, edit);
+    shard_tell_watchers(apply->group->shard, key);
 }
 
 void group_put(struct group_apply *apply, const struct key *key, struct slice value,

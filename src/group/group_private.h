@@ -95,7 +95,9 @@ struct group_work {
     struct buffer entry; /* in the making */
     unsigned entry_count;
     uint64_t entry_weight;
-    uint64_t stamp_min;        /* of entries: group_reach_time() */
+    uint64_t entry_edits, entry_edits_weight; /* group_weight.c: the string that it edits last, */
+    unsigned entry_edits_count;               /* and entry_count after that */
+    uint64_t stamp_min;                       /* of entries: group_reach_time() */
     struct list_head queued;   /* struct group_proposal, of the entry in the making */
     struct list_head waiting;  /* ... with index and term; ascending, of each term */
     struct list_head barriers; /* struct group_proposal: group_barrier.h */

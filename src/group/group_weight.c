@@ -5,20 +5,31 @@
 #include "base/status.h"
 #include "group/group_private.h"
 
+#define EDITS_GROWTH_PART 64 /* edits count as one until they weigh so much more than the first */
+
 int group_propose_weighed(struct group *g, struct group_proposal *p, struct slice command,
-                          uint64_t weight_bytes)
+                          uint64_t weight_bytes, uint64_t edits)
 {
     const struct group_work *w = g->work;
-    if (g->leads && w->entry_count > 0 && weight_bytes > 0 &&
+    bool repeats =
+        unlikely(edits != 0) && edits == w->entry_edits && w->entry_edits_count == w->entry_count &&
+        weight_bytes <= w->entry_edits_weight + w->entry_edits_weight / EDITS_GROWTH_PART;
+    if (g->leads && w->entry_count > 0 && weight_bytes > 0 && !repeats &&
         w->entry_weight + weight_bytes > GROUP_ENTRY_WEIGHT_SOFT) {
         group_flush_entry(g);
         if (w->entry_count > 0) /* the group is held */
             return ST_AGAIN;
     }
     int st = group_propose(g, p, command);
-    if (st == 0)
-        g->work->entry_weight += weight_bytes;
-    return st;
+    if (st != 0)
+        return st;
+    g->work->entry_edits_count = g->work->entry_count;
+    if (repeats && g->work->entry_count > 1) /* else it has begun a new entry */
+        return 0;
+    g->work->entry_weight += weight_bytes;
+    g->work->entry_edits = edits;
+    g->work->entry_edits_weight = weight_bytes;
+    return 0;
 }
 
 /* --- notes: floor in the high half of the map's value, added in the low half --- */

@@ -1,8 +1,11 @@
 /* Bit commands, as Redis 7.0 answers them. The arithmetic is in handlers/bits.h. */
+#include <stdlib.h>
+
 #include "base/buffer.h"
 #include "base/number.h"
 #include "base/status.h"
 #include "call/call.h"
+#include "call/call_edit.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "call/weight.h"
@@ -73,20 +76,22 @@ void cmd_setbit(struct call *c)
         reply_error(c, "ERR bit is not an integer or out of range");
         return;
     }
-    struct record old;
-    bool found;
-    if (!read_bytes(c, 1, &old, &found))
+    struct call_string s;
+    if (!call_string_open(c, call_key(c, 1), &s))
         return;
-    bool before = bits_get(old.value, offset);
-    if (before == (bit == 1) && offset >> 3 < old.value.len) {
+    uint8_t byte = 0;
+    const struct edit_run run = {offset >> 3, slice_make(&byte, 1)};
+    const struct edit edit = {&run, 1};
+    call_string_read(c, &s, run.offset, 1, &byte);
+    bool before = bits_get(run.bytes, offset & 7);
+    if (before == (bit == 1) && run.offset < s.len) {
         reply_int(c, before); /* nothing to write, and WATCH sees nothing */
         return;
     }
-    struct buffer *out = copy_grown(c, old.value, (offset >> 3) + 1);
-    if (!call_has_room(c, out->len))
+    if (!call_has_room(c, call_string_room(c, &s, &edit)))
         return;
-    bits_set(out->data, offset, bit);
-    call_put(c, call_key(c, 1), buffer_slice(out), call_expiry_kept(c, found, &old), EVENT_SETBIT);
+    bits_set(&byte, offset & 7, bit);
+    call_string_edit(c, &s, &edit, EVENT_SETBIT);
     reply_int(c, before);
 }
 
@@ -95,9 +100,12 @@ void cmd_getbit(struct call *c)
     uint64_t offset;
     if (!parse_offset(c, 2, 0, read_bytes_max(c), &offset))
         return;
-    struct record r;
-    if (read_bytes(c, 1, &r, NULL))
-        reply_int(c, bits_get(r.value, offset));
+    struct call_string s;
+    if (!call_string_open(c, call_key(c, 1), &s))
+        return;
+    uint8_t byte;
+    call_string_read(c, &s, offset >> 3, 1, &byte);
+    reply_int(c, bits_get(slice_make(&byte, 1), offset & 7));
 }
 
 /* argv[arg] is BYTE or BIT. */
@@ -280,6 +288,8 @@ void cmd_bitop(struct call *c)
 
 /* --- BITFIELD --- */
 
+#define FIELD_BYTES_MAX 9 /* that one field touches */
+
 enum field_op { FIELD_GET, FIELD_SET, FIELD_INCRBY };
 
 struct field_step {
@@ -288,6 +298,7 @@ struct field_step {
     struct bits_type type;
     uint64_t offset;
     int64_t value;
+    uint8_t *bytes; /* a copy of the bytes that the field touches; overlapping fields share it */
 };
 
 static bool parse_type(struct call *c, int arg, struct bits_type *ret_type)
@@ -371,10 +382,10 @@ static bool parse_steps(struct call *c, bool read_only, struct buffer *out, uint
 }
 
 /* Whether something is different now. */
-static bool run_step(struct call *c, struct buffer *bytes, const struct field_step *step)
+static bool run_step(struct call *c, const struct field_step *step)
 {
-    struct slice view = buffer_slice(bytes);
-    int64_t old = bits_field_get(view, step->offset, step->type);
+    int64_t old =
+        bits_field_get(slice_make(step->bytes, FIELD_BYTES_MAX), step->offset & 7, step->type);
     if (step->op == FIELD_GET) {
         reply_int(c, old);
         return false;
@@ -386,9 +397,51 @@ static bool run_step(struct call *c, struct buffer *bytes, const struct field_st
         reply_null(c);
         return false;
     }
-    bits_field_put(bytes->data, step->offset, step->type, value);
+    bits_field_put(step->bytes, step->offset & 7, step->type, value);
     reply_int(c, adds ? value : old);
     return value != old;
+}
+
+static int by_offset(const void *a, const void *b)
+{
+    const struct field_step *x = *(struct field_step *const *)a,
+                            *y = *(struct field_step *const *)b;
+    return (x->offset > y->offset) - (x->offset < y->offset);
+}
+
+/* Copies the bytes that the steps touch into `memory`, each once. Returns the edit that writes back
+ * those of SET and INCRBY; it has no run if there are none. */
+static struct edit steps_load(struct call *c, const struct call_string *s, struct field_step *steps,
+                              size_t count, struct buffer *memory)
+{
+    const size_t pointer_bytes = sizeof(struct field_step *);
+    struct edit_run *runs =
+        (void *)buffer_reserve(memory, count * (sizeof(*runs) + pointer_bytes + FIELD_BYTES_MAX));
+    struct field_step **sorted = (void *)(runs + count);
+    uint8_t *next = (uint8_t *)(sorted + count); /* for the string's byte at `loaded` */
+    uint64_t loaded = 0;
+    size_t n = 0;
+    for (size_t i = 0; i < count; i++)
+        sorted[i] = &steps[i];
+    qsort(sorted, count, pointer_bytes, by_offset);
+    for (size_t i = 0; i < count; i++) {
+        struct field_step *step = sorted[i];
+        uint64_t begin = step->offset >> 3, end = (step->offset + step->type.bits + 7) >> 3;
+        loaded = begin > loaded ? begin : loaded;
+        step->bytes = next - (loaded - begin);
+        if (end > loaded) {
+            call_string_read(c, s, loaded, end - loaded, next);
+            next += end - loaded;
+            loaded = end;
+        }
+        if (step->op == FIELD_GET)
+            continue;
+        if (n == 0 || begin > edit_run_end(&runs[n - 1]))
+            runs[n++] = (struct edit_run){begin, slice_make(step->bytes, end - begin)};
+        else if (end > edit_run_end(&runs[n - 1]))
+            runs[n - 1].bytes.len = end - runs[n - 1].offset;
+    }
+    return (struct edit){runs, n};
 }
 
 static void bitfield_generic(struct call *c, bool read_only)
@@ -397,31 +450,25 @@ static void bitfield_generic(struct call *c, bool read_only)
     uint64_t write_end;
     if (!parse_steps(c, read_only, &parsed, &write_end))
         return;
-    struct record old;
-    bool found;
-    if (!read_bytes(c, 1, &old, &found))
+    struct call_string s;
+    if (!call_string_open(c, call_key(c, 1), &s))
         return;
-    const struct field_step *steps = (const struct field_step *)parsed.data;
+    struct field_step *steps = (struct field_step *)parsed.data;
     size_t count = parsed.len / sizeof(steps[0]);
     uint64_t len = (write_end + 7) >> 3;
-    len = old.value.len > len ? old.value.len : len;
-    if (write_end > 0 && !call_has_room(c, len))
+    BUFFER_AUTO struct buffer memory = {0};
+    const struct edit edit =
+        count > 0 ? steps_load(c, &s, steps, count, &memory) : (struct edit){0};
+    if (edit.count > 0 && !call_has_room(c, call_string_room(c, &s, &edit)))
         return;
     reply_array(c, count);
-    if (write_end == 0) {
-        if (!found && !read_only)
-            call_event(c, EVENT_KEYMISS, call_key(c, 1));
-        for (size_t i = 0; i < count; i++)
-            reply_int(c, bits_field_get(old.value, steps[i].offset, steps[i].type));
-        return;
-    }
-    struct buffer *bytes = copy_grown(c, old.value, len);
-    bool changed = !found || len > old.value.len; /* as Redis: the rest counts if it differs */
+    if (write_end == 0 && !s.found && !read_only)
+        call_event(c, EVENT_KEYMISS, s.key);
+    bool changed = len > s.len; /* as Redis: the rest counts if it differs */
     for (size_t i = 0; i < count; i++)
-        changed |= run_step(c, bytes, &steps[i]);
+        changed |= run_step(c, &steps[i]);
     if (changed)
-        call_put(c, call_key(c, 1), buffer_slice(bytes), call_expiry_kept(c, found, &old),
-                 EVENT_SETBIT);
+        call_string_edit(c, &s, &edit, EVENT_SETBIT);
 }
 
 void cmd_bitfield(struct call *c)

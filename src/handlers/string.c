@@ -7,6 +7,7 @@
 #include "base/number.h"
 #include "base/status.h"
 #include "call/call.h"
+#include "call/call_edit.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "handlers/expiry.h"
@@ -356,23 +357,14 @@ void cmd_msetex(struct call *c)
 /* --- parts --- */
 
 /* The value becomes the old one up to `offset` (zero-filled), then `piece`, then the rest. */
-static void splice(struct call *c, const struct record *old, bool found, uint64_t offset,
-                   struct slice piece, enum event event)
+static void write_part(struct call *c, const struct call_string *s, uint64_t offset,
+                       struct slice piece, enum event event)
 {
-    struct slice before = old->value;
-    uint64_t end = offset + piece.len;
-    uint64_t len = end > before.len ? end : before.len;
-    if (!call_has_room(c, len))
+    const struct edit edit = {&(struct edit_run){offset, piece}, 1};
+    uint64_t len = edit_length(&edit, s->len);
+    if (!call_has_room(c, call_string_room(c, s, &edit)))
         return;
-    struct buffer *out = call_scratch(c);
-    uint8_t *to = buffer_reserve(out, len);
-    if (before.len > 0)
-        memcpy(to, before.data, before.len);
-    if (offset > before.len)
-        memset(to + before.len, 0, offset - before.len);
-    if (piece.len > 0)
-        memcpy(to + offset, piece.data, piece.len);
-    call_put(c, call_key(c, 1), slice_make(to, len), call_expiry_kept(c, found, old), event);
+    call_string_edit(c, s, &edit, event);
     reply_int(c, (int64_t)len);
 }
 
@@ -392,13 +384,10 @@ static bool length_allowed(struct call *c, uint64_t bytes)
 
 void cmd_append(struct call *c)
 {
-    struct record old = {0};
-    int st = call_read_string(c, call_key(c, 1), &old);
-    if (call_ends(st))
-        return;
+    struct call_string s;
     struct slice piece = call_arg(c, 2);
-    if (length_allowed(c, old.value.len + piece.len))
-        splice(c, &old, st == 0, old.value.len, piece, EVENT_APPEND);
+    if (call_string_open(c, call_key(c, 1), &s) && length_allowed(c, s.len + piece.len))
+        write_part(c, &s, s.len, piece, EVENT_APPEND);
 }
 
 void cmd_strlen(struct call *c)
@@ -414,10 +403,10 @@ void cmd_getrange(struct call *c)
     int64_t start, end;
     if (!call_arg_i64(c, 2, &start) || !call_arg_i64(c, 3, &end))
         return;
-    struct record r = {0};
-    if (call_ends(call_read_string(c, call_key(c, 1), &r)))
+    struct call_string s;
+    if (!call_string_open(c, call_key(c, 1), &s))
         return;
-    int64_t len = (int64_t)r.value.len;
+    int64_t len = (int64_t)s.len;
     if (start < 0 && end < 0 && start > end)
         end = -1, start = len;
     if (start < 0)
@@ -429,7 +418,7 @@ void cmd_getrange(struct call *c)
     if (len == 0 || start > end)
         reply_bulk(c, slice_make("", 0));
     else
-        reply_bulk(c, slice_make(r.value.data + start, (size_t)(end - start + 1)));
+        reply_bulk(c, call_string_part(c, &s, (uint64_t)start, (size_t)(end - start + 1)));
 }
 
 void cmd_setrange(struct call *c)
@@ -441,15 +430,14 @@ void cmd_setrange(struct call *c)
         reply_error(c, "ERR offset is out of range");
         return;
     }
-    struct record old = {0};
-    int st = call_read_string(c, call_key(c, 1), &old);
-    if (call_ends(st))
+    struct call_string s;
+    if (!call_string_open(c, call_key(c, 1), &s))
         return;
     struct slice piece = call_arg(c, 3);
     if (piece.len == 0)
-        reply_int(c, (int64_t)old.value.len);
+        reply_int(c, (int64_t)s.len);
     else if (length_allowed(c, (uint64_t)offset + piece.len))
-        splice(c, &old, st == 0, (uint64_t)offset, piece, EVENT_SETRANGE);
+        write_part(c, &s, (uint64_t)offset, piece, EVENT_SETRANGE);
 }
 
 /* --- numbers --- */

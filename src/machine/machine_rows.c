@@ -64,6 +64,15 @@ static void place_put(struct call *c, const struct key *key, const struct record
         group_write(c->place->apply, key, record);
 }
 
+static void place_edit(struct call *c, const struct key *key, const struct record *base,
+                       const struct edit *edit)
+{
+    CHECK(c->place->apply != NULL);
+    if (unlikely(c->place->history != NULL))
+        history_note(c->shard, c->place->apply, c->place->history, key);
+    group_edit(c->place->apply, key, base, edit);
+}
+
 static void place_delete(struct call *c, const struct key *key)
 {
     CHECK(c->place->apply != NULL);
@@ -87,5 +96,6 @@ const struct call_place_ops machine_place_ops = {
     .read_node = place_read_node,
     .put = place_put,
     .delete = place_delete,
+    .edit = place_edit,
     .key = place_key,
 };

@@ -1,6 +1,7 @@
 #include "machine/machine_weight.h"
 
 #include "base/status.h"
+#include "call/call_edit.h"
 #include "group/group_weight.h"
 #include "machine/machine_step.h"
 
@@ -22,6 +23,12 @@ static uint64_t stored(struct weight *base, const struct key *key)
     return grown < most ? grown : most;
 }
 
+static bool is_edit(const struct command *cmd)
+{
+    return cmd->does == DO_setbit || cmd->does == DO_bitfield || cmd->does == DO_setrange ||
+           cmd->does == DO_append;
+}
+
 static void weigh_commands(struct machine_weight *w, const struct machine_opened *o,
                            uint64_t bytes_max)
 {
@@ -38,6 +45,12 @@ static void weigh_commands(struct machine_weight *w, const struct machine_opened
         weight_add(&w->weight, item.command, item.argv, item.argc,
                    (const struct call_key *)(const void *)m->keys.data,
                    m->keys.len / sizeof(struct call_key));
+        if (unlikely(w->weight.loaded_bytes >= CALL_EDIT_BYTES_MIN) && o->commands == 1 &&
+            m->shard->edits && is_edit(item.command)) {
+            const struct key *key = &((const struct call_key *)(const void *)m->keys.data)->key;
+            w->edits = key->hash;
+            w->active_bytes = engine_active_bytes(m->shard->engine, key);
+        }
     }
 }
 
@@ -79,7 +92,7 @@ void machine_weigh(struct machine *m, struct group *g, struct slice command, uin
 int machine_propose(const struct machine_weight *w, struct group_proposal *p, struct slice command)
 {
     const struct weight_key *keys = (const struct weight_key *)(const void *)w->weight.keys.data;
-    int st = group_propose_weighed(w->group, p, command, weight_bytes(&w->weight));
+    int st = group_propose_weighed(w->group, p, command, weight_bytes(&w->weight), w->edits);
     for (size_t i = 0; st == 0 && i < w->weight.keys.len / sizeof(*keys); i++)
         if (keys[i].floor >= MACHINE_WEIGHED_FROM_BYTES || keys[i].added > 0)
             group_note_growth(w->group, keys[i].hash, keys[i].floor, keys[i].added);

@@ -1,6 +1,7 @@
 /* Weighs a command at its group's leader, before it is proposed (call/weight.h). Commands and EXECs
  * have a weight, and so have the LOCKs of transactions, which answer with values. Other steps and a
- * lane's rows carry all that they write, and read only headers and tree nodes. */
+ * lane's rows carry all that they write, and read only headers and tree nodes. A lane weighs the
+ * strings that it patches itself (route/lane_patches.h). */
 #pragma once
 
 #include "base/bytes.h"
@@ -13,9 +14,18 @@ struct machine_weight {
     struct weight weight;
     struct machine *machine;
     struct group *group;
-    bool assumes; /* a cold key counts as the longest value that may be written */
-    bool unsure;  /* it needs a length, but earlier leaders' entries are not applied yet */
+    uint64_t edits;        /* for group_propose_weighed() */
+    uint64_t active_bytes; /* of that string, if it is in the leader's active table */
+    bool assumes;          /* a cold key counts as the longest value that may be written */
+    bool unsure;           /* it needs a length, but earlier leaders' entries are not applied yet */
 };
+
+/* The weight without a string that is edited in place. The table's size bounds all of those. */
+static inline uint64_t machine_weight_added(const struct machine_weight *w)
+{
+    uint64_t bytes = weight_bytes(&w->weight);
+    return bytes > 2 * w->active_bytes ? bytes - 2 * w->active_bytes : 0;
+}
 
 /* Whether it is a plain SET of a short value, which needs no weighing. Cheaper than decoding. */
 static inline bool machine_is_short_set(struct slice command)

@@ -39,13 +39,11 @@ static bool may_splice(bool node, const struct record *record, const struct reco
            record_expiry(base) == record_expiry(record);
 }
 
-bool machine_write_row(struct buffer *out, struct slice key, bool node, const struct record *record,
-                       const struct record *base)
+/* `splice`, unless it is NULL, stands for the record's value. */
+static void row_encode(struct buffer *out, struct slice key, bool node, const struct record *record,
+                       const struct splice *splice)
 {
-    struct splice splice;
-    bool deletes = record->flags & RECORD_TOMBSTONE;
-    bool spliced = !deletes && may_splice(node, record, base) &&
-                   splice_compute(id_of(base), base->value, record->value, &splice);
+    bool deletes = record->flags & RECORD_TOMBSTONE, spliced = splice != NULL;
     buffer_append_u8(out, (deletes ? MACHINE_WRITE_DELETES : 0) |
                               (record_expiry(record) != 0 ? MACHINE_WRITE_EXPIRES : 0) |
                               (record_typed(record) ? MACHINE_WRITE_TYPED : 0) |
@@ -54,17 +52,34 @@ bool machine_write_row(struct buffer *out, struct slice key, bool node, const st
     buffer_append_u32(out, (uint32_t)key.len);
     buffer_append_slice(out, key);
     if (deletes)
-        return false;
+        return;
     if (record_expiry(record) != 0)
         buffer_append_u64(out, record->expire_ms);
     size_t at = out->len;
     buffer_append_u32(out, 0);
     if (spliced)
-        splice_encode(out, &splice);
+        splice_encode(out, splice);
     else
         buffer_append_slice(out, record->value);
     bytes_put_u32(out->data + at, (uint32_t)(out->len - at - 4));
+}
+
+bool machine_write_row(struct buffer *out, struct slice key, bool node, const struct record *record,
+                       const struct record *base)
+{
+    struct splice splice;
+    bool spliced = !(record->flags & RECORD_TOMBSTONE) && may_splice(node, record, base) &&
+                   splice_compute(id_of(base), base->value, record->value, &splice);
+    row_encode(out, key, node, record, spliced ? &splice : NULL);
     return spliced;
+}
+
+void machine_write_edited_row(struct buffer *out, struct slice key, const struct record *base,
+                              const struct edit_run *run)
+{
+    CHECK(run->offset <= base->value.len);
+    const struct splice splice = splice_of_run(id_of(base), base->value.len, run);
+    row_encode(out, key, false, base, &splice);
 }
 
 void machine_write_change(struct buffer *out, const struct history_change *change, bool first)
@@ -265,12 +280,26 @@ static bool keyspace_is_gone(const struct writes *all)
     return count == 0;
 }
 
+/* Returns false if the splice is no edit of a string. */
+static bool edit_string(const struct writes *all, const struct write *w, const struct record *base)
+{
+    if ((w->flags & ~MACHINE_WRITE_EXPIRES) != MACHINE_WRITE_SPLICE || record_typed(base) ||
+        w->expire_ms != record_expiry(base) || !splice_is_run(&w->splice, base->value.len))
+        return false;
+    const struct record record = record_make(base->value, w->expire_ms, false);
+    const struct edit_run run = {w->splice.offset, w->splice.added};
+    group_edit(all->apply, &w->key, &record, &(struct edit){&run, 1});
+    return true;
+}
+
 static void put(const struct writes *all, struct write *w, struct buffer *scratch)
 {
     struct record base;
     if (w->flags & MACHINE_WRITE_SPLICE) {
         if (!base_get(all, w, &base))
             return; /* only if the command names the row twice, which no lane does */
+        if (edit_string(all, w, &base))
+            return;
         buffer_clear(scratch);
         CHECK(splice_apply(scratch, base.value, &w->splice) == 0);
         w->value = buffer_slice(scratch);

@@ -48,6 +48,9 @@ enum machine_write_flags {
  * if the row was encoded as a splice. */
 bool machine_write_row(struct buffer *out, struct slice key, bool node, const struct record *record,
                        const struct record *base);
+/* Appends the splice for a run that edits the string `base`, and leaves no gap. */
+void machine_write_edited_row(struct buffer *out, struct slice key, const struct record *base,
+                              const struct edit_run *run);
 /* machine_write_change() appends one change. machine_write_changes() wraps all changes in a row. */
 void machine_write_change(struct buffer *out, const struct history_change *change, bool first);
 void machine_write_changes(struct buffer *out, struct slice changes);

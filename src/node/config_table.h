@@ -285,7 +285,7 @@
       "which clients may use DEBUG: none, those on this machine, all")                             \
     X(BOOL, debug_tiny_nodes, "debug-tiny-nodes", NULL, "no", 0, 0, NULL, LIVE,                    \
       "for tests: collections get tiny tree nodes; etcd's API gets a tiny ring of events, tiny "   \
-      "pages and buffers, and compacts sooner")                                                    \
+      "pages and buffers, and compacts sooner; short strings are edited in place")                 \
     X(MILLIS, max_clock_skew, "max-clock-skew", NULL, "500", 1, 60000, NULL, START,                \
       "a node whose clock differs by more from the majority's accepts no writes")                  \
     X(BOOL, accept_moved_data, "accept-moved-data", NULL, "no", 0, 0, NULL, START,                 \

@@ -121,7 +121,8 @@ static int replay_operation(struct node *node, struct record_op *op)
     op->key.partition = place;
     if (unlikely(op->record.flags & RECORD_SPLICE))
         return log_splice_replay(
-            s->engine, op, __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE)->accept_corrupt_log);
+            s->engine, op, s->now_ms,
+            __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE)->accept_corrupt_log);
     engine_put(s->engine, &op->key, &op->record);
     return 0;
 }

@@ -406,6 +406,18 @@ void shard_upgrade_for_field_ttls(struct shard *s)
     shard_fence_directory(s);
 }
 
+static inline void partition_advance(struct shard *s, struct shard *owner,
+                                     struct engine_partition *p, uint64_t bytes)
+{
+    p->index++;
+    p->last_write_turn = owner->turn;
+    if (owner != s) {
+        shard_follow_clocks(owner, s); /* it judges whether the old row has expired */
+        state_of(s)->wrote_to |= UINT64_C(1) << owner->id;
+        state_of(owner)->used_bytes += ROW_USE_BYTES + bytes;
+    }
+}
+
 /* The next record of the partition's history. */
 static void put_record(struct shard *s, struct shard *owner, struct engine_partition *p,
                        const struct key *key, const struct record *record)
@@ -418,13 +430,7 @@ static void put_record(struct shard *s, struct shard *owner, struct engine_parti
         shard_upgrade_directory(s);
     if (unlikely(fenced_row(key->keyspace, key->bytes, record)))
         shard_fence_directory(s);
-    p->index++;
-    p->last_write_turn = owner->turn;
-    if (owner != s) {
-        shard_follow_clocks(owner, s); /* it judges whether the old row has expired */
-        state_of(s)->wrote_to |= UINT64_C(1) << owner->id;
-        state_of(owner)->used_bytes += ROW_USE_BYTES + key->bytes.len + record->value.len;
-    }
+    partition_advance(s, owner, p, key->bytes.len + record->value.len);
     if (s->node->durable) {
         struct record_op op = {.key = *key, .index = p->index, .record = *record};
         if (unlikely(record_typed(record) || key->keyspace >= ROW_KEYSPACE_NODES))
@@ -457,13 +463,18 @@ void shard_put_record(struct shard *s, const struct key *key, const struct recor
     put_record(s, s, engine_partition(s->engine, key->partition), key, record);
 }
 
+static inline void stamp_record(struct shard *s, struct engine_partition *p, struct record *record)
+{
+    record->actor = p->actor;
+    record->counter = ++p->counter;
+    record->stamp = hlc_now(&s->hlc, s->now_ms);
+}
+
 static void write_record(struct shard *s, const struct key *key, struct record *record)
 {
     struct shard *owner = owner_of(s, key->partition);
     struct engine_partition *p = engine_partition(owner->engine, key->partition);
-    record->actor = p->actor;
-    record->counter = ++p->counter;
-    record->stamp = hlc_now(&s->hlc, s->now_ms);
+    stamp_record(s, p, record);
     put_record(s, owner, p, key, record);
 }
 
@@ -486,6 +497,52 @@ void shard_write_unwatched(struct shard *s, const struct key *key, const struct 
     owner->watchers = NULL;
     shard_write(s, key, record);
     owner->watchers = watchers;
+}
+
+/* Edits the table, and returns the operation with the whole new value, which is yet to be logged.
+ */
+static struct record_op edit_record(struct shard *s, struct shard *owner, const struct key *key,
+                                    const struct record *base, const struct edit *edit)
+{
+    struct engine_partition *p = engine_partition(owner->engine, key->partition);
+    struct record record = *base;
+    stamp_record(s, p, &record);
+    partition_advance(s, owner, p, key->bytes.len);
+    engine_edit(owner->engine, key, &record, edit);
+    return (struct record_op){.key = *key, .index = p->index, .record = record};
+}
+
+/* Each run is a write of its own, and the base of the next. */
+static void edit_by_splices(struct shard *s, struct shard *owner, const struct key *key,
+                            struct record base, const struct edit *edit)
+{
+    shard_upgrade_directory(s);
+    shard_atomic_begin(s);
+    for (size_t i = 0; i < edit->count; i++) {
+        struct record_op op = edit_record(s, owner, key, &base, &(struct edit){&edit->runs[i], 1});
+        const struct record edited = op.record;
+        log_splice_make_run(s, &base, &edit->runs[i], &op, &state_of(s)->splice);
+        if (i == 0 || !PLANTED(edits_second_run_unlogged))
+            batch_add(s, &op);
+        base = edited;
+    }
+    shard_atomic_end(s);
+}
+
+void shard_edit(struct shard *s, const struct key *key, const struct record *base,
+                const struct edit *edit)
+{
+    struct shard *owner = owner_of(s, key->partition);
+    struct record logged;
+    if (s->node->durable && log_splice_edit_bytes(owner->engine, key, edit, &logged) > 0) {
+        edit_by_splices(s, owner, key, logged, edit);
+    } else {
+        const struct record_op op = edit_record(s, owner, key, base, edit);
+        if (s->node->durable)
+            batch_add(s, &op);
+    }
+    metrics_add(&s->writes, 1);
+    shard_tell_watchers(owner, key);
 }
 
 void shard_delete(struct shard *s, const struct key *key)

@@ -98,6 +98,7 @@ struct shard {
     uint64_t slew_base_us;
     uint64_t late_us; /* how far shard_turn_late() has moved now_us in this turn */
     bool runs_long;   /* all members know WIRE_FEATURE_BUSY, so a long turn causes no election */
+    bool edits;       /* all members know WIRE_FEATURE_EDITS */
     bool pads_leases; /* all members know WIRE_FEATURE_LEASE_NOTES */
     uint64_t turn;    /* number of the current turn, from 1 */
     uint64_t committed_turn; /* replies that depend on turns <= this may leave */
@@ -170,6 +171,10 @@ void shard_put(struct shard *s, const struct key *key, struct slice value, uint6
 void shard_write(struct shard *s, const struct key *key, const struct record *record);
 /* The same for a change that the watchers were already told of. */
 void shard_write_unwatched(struct shard *s, const struct key *key, const struct record *record);
+/* Edits a string. `base` is record_make() of its present value and expiry. It logs no more than a
+ * put of the edited string would. */
+void shard_edit(struct shard *s, const struct key *key, const struct record *base,
+                const struct edit *edit);
 void shard_delete(struct shard *s, const struct key *key);
 
 /* Puts a record as it is, dot and stamp included, into the history of its partition, which is this

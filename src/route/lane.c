@@ -410,7 +410,7 @@ static int rows_propose(struct lane *l, struct group *g, struct slice command)
 {
     struct record record;
     struct key key;
-    int st = group_propose(g, &l->proposal, command);
+    int st = group_propose_weighed(g, &l->proposal, command, 2 * l->batch.patches.whole_bytes, 0);
     for (size_t at = 0; st == 0 && overlay_next(l->batch.writes, &at, &key, &record);)
         if (record.value.len >= MACHINE_WEIGHED_FROM_BYTES && key.keyspace == l->batch.incarnation)
             group_note_growth(g, key.hash, record.value.len, 0);
@@ -423,7 +423,8 @@ static void batch_propose(struct lane *l, struct group *g, struct slice command,
 {
     struct serve_item *last = item_of(list_last(&l->running)); /* a large item closes its batch */
     bool large = command.len > l->front->node->large.above_bytes ||
-                 (weight != NULL && serve_is_heavy(last, weight));
+                 serve_is_heavy(last, weight != NULL ? machine_weight_added(weight)
+                                                     : 2 * l->batch.patches.copied_bytes);
     if (large && !claim_slot(l, last, g)) {
         last->lane.needs_slot = true;
         batch_requeue(l, 0);

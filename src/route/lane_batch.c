@@ -5,6 +5,7 @@
 
 #include "base/planted.h"
 #include "call/call_collection.h"
+#include "call/limits.h"
 #include "call/weight.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
@@ -20,7 +21,8 @@
  */
 #define ROW_BYTES           40
 #define SET_BYTES           80
-#define TINY_CONDITIONS_MAX 4 /* replaces MACHINE_CONDITIONS_MAX with debug-tiny-nodes */
+#define WASTED_BYTES_MAX    (16u << 10) /* see patches_need_new_batch() */
+#define TINY_CONDITIONS_MAX 4           /* replaces MACHINE_CONDITIONS_MAX with debug-tiny-nodes */
 
 struct run { /* one run of one request */
     struct overlay_rows rows;
@@ -374,11 +376,17 @@ static void run_exec(struct run *run, struct buffer *result)
     }
 }
 
+static bool logs_rows(const struct lane_batch *b)
+{
+    return b->types && !b->patches.as_commands;
+}
+
 /* An upper bound on the size of the batch's log command. */
 static uint64_t command_bytes(const struct lane_batch *b, unsigned rows)
 {
-    return overlay_bytes(b->writes) + overlay_bytes(b->stamps) + b->requests.len + b->changes.len +
-           (uint64_t)rows * (b->types ? ROW_BYTES : SET_BYTES);
+    return overlay_bytes(b->writes) - b->patches.whole_bytes + b->patches.logged_bytes +
+           overlay_bytes(b->stamps) + b->requests.len + b->changes.len +
+           (uint64_t)rows * (logs_rows(b) ? ROW_BYTES : SET_BYTES);
 }
 
 static bool is_large(const struct lane_batch *b, unsigned conditions)
@@ -414,15 +422,30 @@ static bool may_be_entry(const struct run *run)
     return !typed.found;
 }
 
-/* A command with large writes, such as SETBIT or RENAME of a large value, is logged as a command
- * instead of as rows. */
-static void check_size(struct run *run, uint64_t put_bytes)
+/* Whether the request may do better without the batch's earlier ones. If it makes a batch with
+ * patches wasteful, or too large, it begins the next one. */
+static bool patches_need_new_batch(const struct lane_batch *b, const struct lane_patches *before,
+                                   bool fits)
+{
+    return unlikely((b->patches.whole_bytes | before->whole_bytes) != 0) && b->rows > 0 &&
+           (!fits || (b->patches.wasted_bytes > WASTED_BYTES_MAX &&
+                      before->wasted_bytes <= WASTED_BYTES_MAX));
+}
+
+/* A command with large writes, such as RENAME of a large value, is logged as a command instead of
+ * as rows. `before`: the batch's patches without this request. */
+static void check_size(struct run *run, uint64_t put_bytes, const struct lane_patches *before)
 {
     const struct lane_batch *b = run->batch;
     unsigned rows = b->rows + run->added;
     bool fits = command_bytes(b, rows) <= txn_part_bytes_max(b->front);
+    if (unlikely(b->patches.whole_bytes != 0))
+        fits &= 2 * b->patches.whole_bytes <= weight_bytes_max(b->front->node);
+    if (unlikely(b->patches.logged_bytes > before->logged_bytes))
+        put_bytes += b->patches.logged_bytes - before->logged_bytes;
     bool too_many = is_large(b, rows) && !types_large_on(b->front->reach);
-    if ((!fits || too_many || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run))
+    if (patches_need_new_batch(b, before, fits) ||
+        ((!fits || too_many || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run)))
         stop(run, LANE_AS_ENTRY);
     else if (!fits)
         stop(run, LANE_LEAVES);
@@ -478,9 +501,11 @@ static void run_request(struct run *run, struct buffer *result)
     reruns_end(run->reruns, b->front, begin_us);
     if (b->history && !run->rows.missed)
         changes_add(run);
-    check_size(run, overlay_put_bytes(b->writes) - put_bytes);
     run->remembers = run->request->opened.request.number > 0 &&
                      (!run->request->opened.first_try || overlay_puts(b->writes) != puts);
+    const struct lane_patches patches = b->patches;
+    b->patches = lane_patches_measure(b, run->remembers);
+    check_size(run, overlay_put_bytes(b->writes) - put_bytes, &patches);
     b->needed = run->rows.features;
     if (unlikely(b->needed != 0) && !(b->types && types_all_on(b->front->reach, b->needed)))
         stop(run, LANE_NO_TYPES);
@@ -494,6 +519,7 @@ static void run_request(struct run *run, struct buffer *result)
         !(PLANTED(limits_lane_keeps_rows) && run->outcome == LANE_REFUSED))
         overlay_undo(b->writes);
     overlay_undo(b->stamps);
+    b->patches = patches;
     if (!PLANTED(limits_lane_keeps_messages))
         notices_cut(&b->notices, noted);
     if (!PLANTED(limits_lane_keeps_events))
@@ -549,6 +575,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
     cold_keys_clear(&b->cold);
     m->reply.version = q->opened.version;
     gate_look(&run);
+    run.rows.patches = b->front->shard->edits && !b->history; /* events have whole values */
     if (!run.rows.missed && q->opened.request.number > 0)
         run_numbered(&run, result);
     else if (!run.rows.missed)
@@ -613,6 +640,8 @@ bool lane_batch_closed(const struct lane_batch *b)
 {
     return command_bytes(b, b->rows) >= LANE_BATCH_BYTES || b->reply_bytes >= LANE_BATCH_BYTES ||
            b->notices.bytes.len >= LANE_BATCH_BYTES ||
+           (unlikely(b->patches.whole_bytes != 0) && /* they count towards later scripts' limit */
+            b->patches.whole_bytes > call_write_bytes_max(b->front->node) / 4) ||
            front_now_us(b->front) - b->begin_us >= LANE_BATCH_US || eval_rests(b->front);
 }
 
@@ -650,6 +679,10 @@ static void write_rows(const struct lane_batch *b, struct buffer *out)
     if (b->history)
         machine_write_changes(out, buffer_slice(&b->changes));
     for (size_t at = 0; overlay_next(b->writes, &at, &key, &record);) {
+        if (unlikely(record_is_header(&record))) {
+            lane_patch_write_row(b, &key, out);
+            continue;
+        }
         bool node = key.keyspace != b->incarnation;
         bool based = splices < MACHINE_SPLICES_MAX && !(record.flags & RECORD_TOMBSTONE) &&
                      (node || record_typed(&record)) && group_look(b->group, &key, &base) == 0;
@@ -664,7 +697,7 @@ void lane_batch_command(const struct lane_batch *b, struct buffer *out)
 {
     struct machine_spaces spaces = {0}; /* no default TTL: the rows carry their own expiry */
     struct machine_head head = {
-        .op = b->types ? MACHINE_ROWS : MACHINE_EXEC,
+        .op = logs_rows(b) ? MACHINE_ROWS : MACHINE_EXEC,
         .version = 2,
         .value_bytes_max = MACHINE_VALUE_BYTES,
         .bulk_bytes_max = MACHINE_BULK_BYTES,
@@ -678,18 +711,22 @@ void lane_batch_command(const struct lane_batch *b, struct buffer *out)
     spaces.keyspace[b->db] = b->keyspace;
     spaces.incarnation[b->db] = b->incarnation;
     spaces.home[b->db] = b->home;
-    for (size_t at = 0; !b->types && overlay_next(b->writes, &at, &key, &record);)
-        head.commands++;
+    BUFFER_AUTO struct buffer patches = {0};
+    for (size_t at = 0; !logs_rows(b) && overlay_next(b->writes, &at, &key, &record);)
+        head.commands +=
+            record_is_header(&record) ? lane_patch_write_commands(b, &key, &patches) : 1;
     machine_write_head(out, &head);
-    if (b->types)
+    if (logs_rows(b))
         write_rows(b, out);
     for (size_t at = 0; head.conditions > 0 && overlay_next(b->stamps, &at, &key, &record);) {
         const struct machine_condition condition = {
             .db = b->db, .key = key.bytes, .counter = MACHINE_TOLD, .stamp = record.stamp};
         machine_write_condition(out, &condition);
     }
-    for (size_t at = 0; !b->types && overlay_next(b->writes, &at, &key, &record);)
-        write_as_command(out, b->db, key.bytes, &record);
+    for (size_t at = 0; !logs_rows(b) && overlay_next(b->writes, &at, &key, &record);)
+        if (!record_is_header(&record))
+            write_as_command(out, b->db, key.bytes, &record);
+    buffer_append_slice(out, buffer_slice(&patches));
 }
 
 static void stamp_note(void *ctx, const struct key *key)

@@ -5,14 +5,16 @@
  * belong to one incarnation of one keyspace, and run in one turn.
  *
  * The command is MACHINE_ROWS (machine/machine_writes.h), or, until WIRE_FEATURE_TYPES is on, a
- * MACHINE_EXEC of SET and DEL. Its conditions are the stamps of all keys that the requests named.
- * So replicas check these stamps and the keys' locks, and run no script or collection handler.
+ * MACHINE_EXEC of SET and DEL; lane_patches.h has another use of that form. Its conditions are the
+ * stamps of all keys that the requests named. So replicas check these stamps and the keys' locks,
+ * and run no script or collection handler.
  *
  * A numbered request is checked as if the batch's earlier requests were applied. */
 #pragma once
 
 #include "command/reserve.h"
 #include "machine/machine_txn.h"
+#include "route/lane_patches.h"
 #include "route/lane_request.h"
 #include "route/run_limits.h"
 
@@ -31,7 +33,8 @@ enum lane_outcome {
     LANE_NO_TYPES, /* the request needs WIRE_FEATURE_TYPES and `needed`, and one is off */
     LANE_NO_LARGE, /* the request needs WIRE_FEATURE_LARGE, which is off */
     LANE_REFUSED,  /* internal: the request is undone, and `refusal` is its result */
-    LANE_AS_ENTRY, /* the writes are large, and replicas can run the commands themselves */
+    LANE_AS_ENTRY, /* in an empty batch: the writes are large, and replicas can run the commands
+                    * themselves. In another: the request must begin a new batch */
     LANE_LEAVES,   /* the request needs another partition or keyspace, or is too large */
 };
 
@@ -48,12 +51,13 @@ struct lane_batch {
     uint32_t keyspace, incarnation;
     uint16_t home;
     struct overlay *writes;
-    struct overlay *stamps;   /* a record for each row that was named; stamp 0: it is absent */
-    unsigned rows;            /* number of rows in `stamps` */
-    struct overlay *sessions; /* pending session rows of numbered requests */
-    struct buffer requests;   /* the numbered requests, encoded for the command */
-    bool history;             /* the keyspace has HISTORY */
-    struct buffer changes;    /* with HISTORY: each request's changes, for the command */
+    struct lane_patches patches; /* among the writes */
+    struct overlay *stamps;      /* a record for each row that was named; stamp 0: it is absent */
+    unsigned rows;               /* number of rows in `stamps` */
+    struct overlay *sessions;    /* pending session rows of numbered requests */
+    struct buffer requests;      /* the numbered requests, encoded for the command */
+    bool history;                /* the keyspace has HISTORY */
+    struct buffer changes;       /* with HISTORY: each request's changes, for the command */
     size_t reply_bytes;
     bool logged;            /* it needs an entry even if it writes nothing */
     enum reserve_need need; /* the highest need of any request */

@@ -435,6 +435,7 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     events_follow(f, view->state);
     r->features = features_of(view);
     f->shard->runs_long = r->features >> WIRE_FEATURE_BUSY & 1;
+    f->shard->edits = r->features >> WIRE_FEATURE_EDITS & 1;
     f->shard->pads_leases = r->features >> WIRE_FEATURE_LEASE_NOTES & 1;
     spaces_follow(f, view);
     reshard_follow_view(r);

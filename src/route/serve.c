@@ -396,7 +396,7 @@ static inline void item_submit(struct serve_item *i, struct group *g,
                                uint8_t flags, uint64_t time)
 {
     bool large = unlikely(i->request.command.len > i->batch->front->node->large.above_bytes) ||
-                 (weight != NULL && serve_is_heavy(i, weight));
+                 (weight != NULL && serve_is_heavy(i, machine_weight_added(weight)));
     int st =
         large && !group_claim_large(g, i->batch->due_us) ? ST_AGAIN : item_room(i, g, op, flags);
     if (large && st == ST_AGAIN) {

@@ -88,9 +88,8 @@ bool serve_weigh(struct serve_item *i, struct group *g, struct machine_weight *r
     return false;
 }
 
-bool serve_is_heavy(const struct serve_item *i, const struct machine_weight *w)
+bool serve_is_heavy(const struct serve_item *i, uint64_t bytes)
 {
-    uint64_t bytes = weight_bytes(&w->weight);
     return unlikely(bytes > GROUP_ENTRY_WEIGHT_SOFT) &&
            bytes > weight_bytes_max(i->batch->front->node) / HEAVY_PART;
 }

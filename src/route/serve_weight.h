@@ -13,5 +13,5 @@
 
 /* Returns false if the item waits or has ended. Else the caller frees ret_weight->weight. */
 bool serve_weigh(struct serve_item *i, struct group *g, struct machine_weight *ret_weight);
-/* Whether the write needs the slot. */
-bool serve_is_heavy(const struct serve_item *i, const struct machine_weight *w);
+/* Whether a write of this weight needs the slot. */
+bool serve_is_heavy(const struct serve_item *i, uint64_t bytes);

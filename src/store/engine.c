@@ -209,6 +209,12 @@ int engine_peek_base(struct engine *e, const struct key *key, struct record *ret
     return 0;
 }
 
+uint64_t engine_active_bytes(struct engine *e, const struct key *key)
+{
+    struct record record;
+    return table_find_active(e->table, key, &record) == 0 ? record.value.len : 0;
+}
+
 int engine_load(struct engine *e, const struct key *key, struct record *ret_record)
 {
     int st = engine_peek(e, key, ret_record);
@@ -231,39 +237,60 @@ void engine_heads_watch(struct engine *e, struct engine_heads *h)
     table_watch_typed(e->table, h != NULL ? on_replaced : NULL, h);
 }
 
-void engine_put(struct engine *e, const struct key *key, const struct record *record)
+static inline void before_put(struct engine *e, const struct key *key, uint64_t value_bytes)
 {
-    if (unlikely(record->value.len > e->limit.longest_bytes))
-        e->limit.longest_bytes = record->value.len;
-    struct table_before before;
+    if (unlikely(value_bytes > e->limit.longest_bytes))
+        e->limit.longest_bytes = value_bytes;
     if (unlikely((e->fetches_open | e->sieve_bytes) != 0)) {
         engine_fetches_cancel(e, key);
         engine_sieves_put(e, key);
     }
-    if (e->tier == NULL && (record->flags & RECORD_TOMBSTONE))
-        table_remove(e->table, key, &before);
-    else
-        table_put(e->table, key, record, &before);
+}
+
+static inline __attribute__((always_inline)) void after_put(struct engine *e, const struct key *key,
+                                                            struct table_before *before,
+                                                            const struct record *record)
+{
     struct engine_part *part = engine_part_use(e, key->partition);
     part->dirty = true;
     e->wrote = true;
-    if (before.known == TABLE_UNKNOWN &&
+    if (before->known == TABLE_UNKNOWN &&
         (!tier_may_have(e, key) || unlikely(e->flaws & ENGINE_FLAW_COUNT_BLIND)))
-        before.known = TABLE_DEAD;
+        before->known = TABLE_DEAD;
     struct engine_keyspace *k = e->keyspace_last;
     if (unlikely(k == NULL || k->id != key->keyspace))
         k = engine_keyspace(e, key->keyspace);
     static const struct table_before absent = {.known = TABLE_DEAD};
     bool noted =
-        unlikely(k->asked) && before.known == TABLE_UNKNOWN && engine_keyspace_blind(e, k, key);
-    engine_keyspace_change(k, key->bytes.len, noted ? &absent : &before, record);
+        unlikely(k->asked) && before->known == TABLE_UNKNOWN && engine_keyspace_blind(e, k, key);
+    engine_keyspace_change(k, key->bytes.len, noted ? &absent : before, record);
     if (unlikely(key->partition < k->parts_count))
-        engine_tally_put(k->parts[key->partition], key->bytes, &before, record);
+        engine_tally_put(k->parts[key->partition], key->bytes, before, record);
     if (row_keyspace_is_nodes(key->keyspace) && e->tier != NULL)
-        engine_reclaim_note(e, &k->tally, &before, record);
-    if (unlikely(e->expiry != NULL) && before.known == TABLE_LIVE && before.expire_ms != 0 &&
-        !before.expiry_told)
-        e->expiry->over(e->expiry, key, before.expire_ms, record->stamp);
+        engine_reclaim_note(e, &k->tally, before, record);
+    if (unlikely(e->expiry != NULL) && before->known == TABLE_LIVE && before->expire_ms != 0 &&
+        !before->expiry_told)
+        e->expiry->over(e->expiry, key, before->expire_ms, record->stamp);
+}
+
+void engine_put(struct engine *e, const struct key *key, const struct record *record)
+{
+    struct table_before before;
+    before_put(e, key, record->value.len);
+    if (e->tier == NULL && (record->flags & RECORD_TOMBSTONE))
+        table_remove(e->table, key, &before);
+    else
+        table_put(e->table, key, record, &before);
+    after_put(e, key, &before, record);
+}
+
+void engine_edit(struct engine *e, const struct key *key, struct record *record,
+                 const struct edit *edit)
+{
+    struct table_before before;
+    before_put(e, key, edit_length(edit, record->value.len));
+    table_edit(e->table, key, record, edit, &before);
+    after_put(e, key, &before, record);
 }
 
 void engine_partition_moved(struct engine *e, uint16_t partition, uint64_t index, uint64_t stamp)

@@ -23,6 +23,7 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
+#include "base/edit.h"
 #include "base/list.h"
 #include "base/work.h"
 #include "store/key.h"
@@ -116,6 +117,8 @@ uint64_t engine_ahead_bytes_max(const struct engine *e);
  * since the last freeze. So may a limited number of older tree nodes: a replay reads each from
  * disk. */
 int engine_peek_base(struct engine *e, const struct key *key, struct record *ret_record);
+/* The length of the key's value if it was put since the last freeze; else 0. */
+uint64_t engine_active_bytes(struct engine *e, const struct key *key);
 /* As table_value_block(). */
 struct shared_bytes *engine_value_block(struct engine *e, const struct key *key,
                                         struct slice value);
@@ -136,6 +139,10 @@ void engine_fetch_cancel(struct engine *e, struct engine_wait *wait);
  * index
  * <= flushed_index are skipped by the caller. */
 void engine_put(struct engine *e, const struct key *key, const struct record *record);
+/* A put of an edited string, in place where table_edit() can. record->value is the key's present
+ * value, and afterwards its new one. */
+void engine_edit(struct engine *e, const struct key *key, struct record *record,
+                 const struct edit *edit);
 
 /* Who wants to hear of records whose time is over: of each once, when upkeep finds it in memory or
  * a put takes its place, and of none that is on disk only. Must not call the engine. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "store/table_private.h"
 
@@ -229,6 +230,60 @@ void table_put(struct table *t, const struct key *key, const struct record *reco
     if (t->active->ordered != NULL)
         generation_order_insert(t->active, r);
     row_retire(t, old);
+}
+
+/* Whether nobody else can see the row's bytes. A pin does not hold rows that were made after it. */
+static bool row_is_private(const struct table *t, const struct row *r)
+{
+    struct chunk *c = chunk_of(r);
+    bool active = c->generation == t->active ||
+                  (PLANTED(edits_frozen_row) && c->generation->state == GENERATION_FROZEN);
+    return active && (t->pins == 0 || c->serial >= t->pin_serial) &&
+           (!c->big || shared_is_exclusive(chunk_block(c)));
+}
+
+/* Whether the row holds `value` where it would be behind `header`. Headers differ by whole units.
+ */
+static bool row_keeps_value(const struct table *t, const struct row *r, const struct key *key,
+                            const struct record *header, struct slice value)
+{
+    uintptr_t offset = (uintptr_t)value.data - (uintptr_t)r;
+    return row_need(t, key, header) - offset < ROW_UNIT && !(r->flags & RECORD_VERSIONED);
+}
+
+void table_edit(struct table *t, const struct key *key, struct record *record,
+                const struct edit *edit, struct table_before *ret_before)
+{
+    const struct slice base = record->value;
+    struct record header = *record;
+    uint64_t len = edit_length(edit, base.len);
+    CHECK((record->flags & ~RECORD_EXPIRES) == 0);
+    CHECK(len <= VALUE_BYTES_MAX);
+    header.value.len = len;
+    size_t need = row_need(t, key, &header);
+    header.value.len = 0;
+    struct place place = index_find(&t->index, key);
+    struct row *old = place.row, *r = old;
+    *ret_before = row_before(old);
+    if (old == NULL || need > row_bytes(old) || !row_is_private(t, old) ||
+        !row_keeps_value(t, old, key, &header, base))
+        r = row_append(t, t->active, need + (len > base.len ? row_slack(need) : 0));
+    row_write(t, r, key, &header);
+    r->value_len = (uint32_t)len;
+    r->meta = old != NULL ? old->meta & ROW_FREQUENCY : 0;
+    row_used(r);
+    row_view(t, r, record);
+    edit_apply((uint8_t *)record->value.data, base, edit);
+    if (r == old)
+        return;
+    if (old != NULL)
+        index_replace(&place, r);
+    else
+        index_insert(&t->index, key->hash, r);
+    if (t->active->ordered != NULL)
+        generation_order_insert(t->active, r);
+    if (old != NULL)
+        row_retire(t, old);
 }
 
 /* A new row in the cache, which is not in the index yet. */

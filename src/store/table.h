@@ -11,7 +11,7 @@
  *
  * Guarantees
  * - Operations on one key are O(1) without spikes: the index grows by two buckets an operation.
- * - Slices found stay valid until the next put, fill or remove of that key, or the next
+ * - Slices found stay valid until the next put, edit, fill or remove of that key, or the next
  *   table_step(), table_expire() or table_walk(): only these move or free records of other keys.
  * - A frozen generation's records don't change: another thread may sort them (table_frozen_sort)
  *   while the owner goes on, and then any number of them may read them (table_frozen_row).
@@ -27,6 +27,7 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
+#include "base/edit.h"
 #include "base/shared.h"
 #include "store/key.h"
 #include "store/record.h"
@@ -83,6 +84,12 @@ struct table_before {
 /* Copies the record in; its slices may point at what table_find() returned. */
 void table_put(struct table *t, const struct key *key, const struct record *record,
                struct table_before *ret_before);
+
+/* As table_put() of an edited string. record->value is the key's present value, and afterwards its
+ * new one. The string is copied only if it is frozen, cached, pinned or referred to, or has to grow
+ * beyond its row. */
+void table_edit(struct table *t, const struct key *key, struct record *record,
+                const struct edit *edit, struct table_before *ret_before);
 
 /* The key's record if the active generation has it; else ST_NOTFOUND. It counts as no use. */
 int table_find_active(struct table *t, const struct key *key, struct record *ret_record);
@@ -142,7 +149,7 @@ void table_shrink(struct table *t);
 void *table_memory_coming(struct table *t, size_t *ret_bytes);
 
 /* The records that are unflushed now keep their bytes until the pin ends: their memory is not
- * reused or freed, and nothing is overwritten in place. Cached and later records cost no memory. */
+ * reused or freed, and none is overwritten in place. Cached and later records cost no memory. */
 void table_pin(struct table *t);
 void table_unpin(struct table *t);
 /* The block of the key's record, if it has one and `value` lies in it; else NULL. With a reference

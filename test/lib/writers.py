@@ -20,6 +20,7 @@ GROUP_KEYS = 4
 READ_BATCH = 200
 COLLECTION_ELEMENTS = 300
 COLLECTION_CHANGES = 200  # between two DELs, on average
+LONG_STRING_BYTES = 70000  # long enough to be edited in place
 
 
 class Refused(Failure):
@@ -123,6 +124,33 @@ class Collection(Unit):
         return (tuple(sorted(zip(words[::2], words[1::2]))),)
 
 
+class LongString(Unit):
+    """A string that is edited in parts. A change of several parts must be there whole, or not at all."""
+
+    def change(self, rng):
+        self.version += 1
+        key, value, word = self.keys[0], bytearray(self.states[-1][0] or b""), b"%07d" % self.version
+        offsets = [rng.randrange(len(value) + 1) for _ in range(2)] + [len(value) + rng.randrange(20)]
+        way = rng.randrange(4)
+        if not LONG_STRING_BYTES <= len(value) < 2 * LONG_STRING_BYTES:
+            value, offsets = rng.randbytes(LONG_STRING_BYTES), []
+            command = encode("SET", key, value)
+        elif way == 0:
+            command, offsets = encode("APPEND", key, word), [len(value)]
+        elif way == 1:
+            command, offsets = encode("SETRANGE", key, offsets[0], word), offsets[:1]
+        elif way == 2:
+            word = word[-7:]
+            command = encode("BITFIELD", key, *(part for at in offsets for part in ("SET", "u56", 8 * at, int.from_bytes(word, "big"))))
+        else:
+            command = encode("EVAL", "for i = 2, 4 do redis.call('SETRANGE', KEYS[1], ARGV[i], ARGV[1]) end return 1", 1, key, word, *offsets)
+        for at in offsets:
+            value = value.ljust(at, b"\0")
+            value[at:at + len(word)] = word
+        self.states.append((bytes(value),))
+        return command, 1
+
+
 KINDS = ("set", "set", "incr", "append", "del", "ttl", "mset", "multi")
 
 
@@ -133,6 +161,7 @@ class Writer:
         self.rng = random.Random("%s/%s" % (seed, name))
         self.units = [Unit(KINDS[index % len(KINDS)], "%s.%d" % (name, index)) for index in range(units)]
         self.units += [Collection(("hash", "list")[index % 2], "%s.%d" % (name, index)) for index in range(collections)]
+        self.units += [LongString("long", "%s.%d" % (name, index)) for index in range(units // 16)]
         self.acknowledged = 0
 
     def batch(self, conn):

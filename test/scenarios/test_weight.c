@@ -201,6 +201,14 @@ static void test_rename_of_long_values_fits(void **state)
     end();
 }
 
+static void test_edits_of_one_string_share_an_entry(void **state)
+{
+    begin(1);
+    client_expect(client, "SETRANGE {t}a " LAST " x", ":900000\r\n");
+    assert_int_equal(run("", "SETBIT {t}a ", "1", 30, ""), 1);
+    end();
+}
+
 /* Another client's writes are always under way, so the notes of the deleted keys linger. */
 static void test_deleted_keys_weigh_nothing(void **state)
 {
@@ -290,6 +298,7 @@ int main(void)
         cmocka_unit_test(test_heavy_requests_are_refused_whole),
         cmocka_unit_test(test_transaction_is_weighed_as_a_whole),
         cmocka_unit_test(test_rename_of_long_values_fits),
+        cmocka_unit_test(test_edits_of_one_string_share_an_entry),
         cmocka_unit_test(test_deleted_keys_weigh_nothing),
         cmocka_unit_test(test_numbered_request_is_answered_again),
         cmocka_unit_test(test_short_sets_are_known),

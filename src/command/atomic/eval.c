@@ -255,9 +255,9 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
 
 /* Checks that the log has space for the script's writes. Returns false after replying with an
  * error. */
-static bool has_room(struct call *c, const struct overlay_rows *rows)
+static bool has_room(struct call *c, struct overlay_rows *rows)
 {
-    uint64_t bytes = overlay_rows_bytes(rows->overlay);
+    uint64_t bytes = overlay_rows_bytes(rows);
     if (bytes == 0 || c->in_exec) /* EXEC has checked for all its commands */
         return true;
     if (bytes > call_write_bytes_max(c->node)) {
@@ -446,8 +446,8 @@ bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes,
 {
     bool aborted = overlay_rows_refused(&r->rows), all = !r->rows.missed && !aborted;
     if (all)
-        *ret_bytes =
-            overlay_put_bytes(r->overlay) + (overlay_puts(r->overlay) + 1) * SHARD_WRITE_BYTES;
+        *ret_bytes = overlay_put_bytes(r->overlay) + r->rows.patched_bytes +
+                     (overlay_puts(r->overlay) + 1) * SHARD_WRITE_BYTES;
     else if (!aborted)
         overlay_rows_again(&r->rows);
     if (all) {

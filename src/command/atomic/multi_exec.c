@@ -498,7 +498,7 @@ static void exec_buffered(struct call *c, struct multi *m)
     run_buffered(c, m, &rows, &said);
     bool complete = !rows.missed && !overlay_rows_refused(&rows);
     char error[REFUSAL_EXEC_BYTES];
-    if (complete && has_room(c, overlay_rows_bytes(rows.overlay), &rows.weight, error)) {
+    if (complete && has_room(c, overlay_rows_bytes(&rows), &rows.weight, error)) {
         metrics_add(&c->node->metrics[c->shard->id].transactions, 1);
         watch_clear(c->session);
         overlay_rows_settle(&rows);

@@ -3,8 +3,10 @@
 #include <stdio.h>
 
 #include "call/call_collection.h"
+#include "call/call_edit.h"
 #include "call/field_due.h"
 #include "call/history_notes.h"
+#include "call/limits.h"
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "store/cold_keys.h"
@@ -13,6 +15,16 @@
 static struct overlay_rows *rows_of(struct call *c)
 {
     return container_of(c->place, struct overlay_rows, place);
+}
+
+/* The string below a patch. It was read in this turn, so it is absent only for a run that stops. */
+static struct record base_of(struct overlay_rows *rows, const struct key *key)
+{
+    struct record base;
+    if (rows->below->read(rows, key, &base) == 0)
+        return base;
+    CHECK(rows->missed);
+    return (struct record){0};
 }
 
 /* --- what handlers call --- */
@@ -27,8 +39,21 @@ static int place_read(struct call *c, const struct key *key, struct record *ret_
         return ST_NOTFOUND;
     if (!record_live(&record, c->now_ms))
         return ST_NOTFOUND;
+    if (unlikely(record_is_header(&record)) && !key->header_only && !c->reads_parts) {
+        const struct record base = base_of(rows, key);
+        if (base.value.len == 0)
+            return ST_NOTFOUND;
+        record.value = overlay_patch_whole(rows->overlay, key, base.value);
+    }
     *ret_record = record;
     return 0;
+}
+
+static void place_read_part(struct call *c, const struct key *key, uint64_t offset, size_t len,
+                            uint8_t *to)
+{
+    struct overlay_rows *rows = rows_of(c);
+    overlay_patch_read(rows->overlay, key, base_of(rows, key).value, offset, len, to);
 }
 
 static int place_read_node(struct call *c, const struct key *key, struct record *ret_record)
@@ -95,6 +120,27 @@ static void place_put(struct call *c, const struct key *key, const struct record
     overlay_put(rows->overlay, key, record);
 }
 
+static void place_edit(struct call *c, const struct key *key, const struct record *present,
+                       const struct edit *edit)
+{
+    struct overlay_rows *rows = rows_of(c);
+    struct record base = *present, after = *present;
+    if (record_is_header(present))
+        base.value = base_of(rows, key).value;
+    if (base.value.len == 0)
+        return;
+    after.value = slice_make(NULL, edit_length(edit, present->value.len));
+    rows->weight.most = reserve_most(rows->weight.most, reserve_need_of(c->command));
+    weigh(c, key, &after);
+    if (rows->patches && overlay_patch(rows->overlay, key, &base, edit)) {
+        rows->patched_bytes += key->bytes.len + after.value.len;
+        return;
+    }
+    if (record_is_header(present))
+        base.value = overlay_patch_whole(rows->overlay, key, base.value);
+    overlay_edit(rows->overlay, key, &base, edit);
+}
+
 /* Builds the target key of COPY and MOVE. */
 static struct key place_key(struct call *c, unsigned db, struct slice bytes)
 {
@@ -129,6 +175,8 @@ const struct call_place_ops overlay_place_ops = {
     .buffers = place_buffers,
     .put = place_put,
     .delete = place_delete,
+    .edit = place_edit,
+    .read_part = place_read_part,
     .key = place_key,
     .refuse = place_refuse,
 };
@@ -227,6 +275,7 @@ void overlay_rows_init(struct overlay_rows *rows, struct call *outer, struct ove
         .outer = outer,
         .seed = outer->script->seed,
         .ids = ids,
+        .patches = true,
         /* The scripts of an EXEC are weighed in its rehearsal. */
         .weight.measures = !outer->in_exec && reserve_is_near(outer),
     };
@@ -250,14 +299,40 @@ int overlay_rows_again(struct overlay_rows *rows)
     return c->status = c->shards_wanted != 0 ? ST_AGAIN : ST_COLD;
 }
 
-uint64_t overlay_rows_bytes(const struct overlay *o)
+static struct call_string string_below(struct overlay_rows *rows, const struct key *key)
+{
+    const struct record base = base_of(rows, key);
+    CHECK(base.value.len > 0);
+    return (struct call_string){.key = key, .found = true, .len = base.value.len, .record = base};
+}
+
+static uint64_t patch_room(struct overlay_rows *rows, const struct key *key)
+{
+    BUFFER_AUTO struct buffer memory = {0};
+    const struct call_string string = string_below(rows, key);
+    const struct edit edit = overlay_patch_edit(rows->overlay, key, &memory);
+    return call_string_room(rows->outer, &string, &edit);
+}
+
+uint64_t overlay_rows_bytes(struct overlay_rows *rows)
 {
     struct record record;
     struct key key;
-    uint64_t bytes = 0;
-    for (size_t at = 0; overlay_next(o, &at, &key, &record);)
+    uint64_t bytes = 0, saved = 0;
+    for (size_t at = 0; overlay_next(rows->overlay, &at, &key, &record);) {
         bytes += key.bytes.len + record.value.len + SHARD_WRITE_BYTES;
-    return bytes;
+        if (unlikely(record_is_header(&record)))
+            saved += record.value.len - patch_room(rows, &key);
+    }
+    return saved > 0 && bytes <= call_write_bytes_max(rows->outer->node) ? bytes - saved : bytes;
+}
+
+static void settle_patch(struct overlay_rows *rows, const struct key *key)
+{
+    BUFFER_AUTO struct buffer memory = {0};
+    const struct call_string string = string_below(rows, key);
+    const struct edit edit = overlay_patch_edit(rows->overlay, key, &memory);
+    call_string_edit(rows->outer, &string, &edit, EVENT_NONE);
 }
 
 void overlay_rows_settle(struct overlay_rows *rows)
@@ -277,6 +352,8 @@ void overlay_rows_settle(struct overlay_rows *rows)
     for (size_t at = 0; overlay_next(rows->overlay, &at, &key, &record);) {
         if (record.flags & RECORD_TOMBSTONE)
             call_delete(c, &key, EVENT_NONE);
+        else if (unlikely(record_is_header(&record)))
+            settle_patch(rows, &key);
         else
             call_write(c, &key, &record, EVENT_NONE);
     }

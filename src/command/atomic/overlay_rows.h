@@ -39,6 +39,8 @@ struct overlay_rows {
     struct call *outer; /* the client's command */
     uint64_t seed;      /* seeds a script's random numbers */
     bool missed;
+    bool patches;           /* the owner can apply patches (store/overlay.h) */
+    uint64_t patched_bytes; /* what they would have added to overlay_put_bytes() as puts */
     bool repeats;           /* an earlier run of the EXEC has counted and logged this command */
     bool needs_memory;      /* for reserve_refusal() */
     bool typed;             /* a head or node of a collection was put, even if that was undone */
@@ -75,7 +77,8 @@ void overlay_rows_init(struct overlay_rows *rows, struct call *outer, struct ove
 void overlay_rows_reach_all(struct overlay_rows *rows, bool sessions);
 /* Sets and returns the status that makes the outer command run again. */
 int overlay_rows_again(struct overlay_rows *rows);
-/* Bytes that the log needs for what overlay_rows_settle() writes. */
-uint64_t overlay_rows_bytes(const struct overlay *o);
+/* Bytes that the log needs for what overlay_rows_settle() writes. It is above
+ * call_write_bytes_max() if the whole values are, since patched strings may have to be copied. */
+uint64_t overlay_rows_bytes(struct overlay_rows *rows);
 /* Applies the buffered writes to the rows, as one log record. */
 void overlay_rows_settle(struct overlay_rows *rows);

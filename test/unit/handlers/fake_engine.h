@@ -260,6 +260,22 @@ void engine_put(struct engine *e, const struct key *key, const struct record *re
     free(old);
 }
 
+void engine_edit(struct engine *e, const struct key *key, struct record *record,
+                 const struct edit *edit)
+{
+    size_t len = edit_length(edit, record->value.len);
+    MEM_AUTO uint8_t *value = mem_alloc(len);
+    edit_apply(value, record->value, edit);
+    record->value = slice_make(value, len);
+    engine_put(e, key, record);
+    *record = fake_row(e, key)->record;
+}
+
+uint64_t engine_active_bytes(struct engine *e, const struct key *key)
+{
+    return 0;
+}
+
 static int fake_order(const void *a, const void *b)
 {
     return slice_compare(((const struct engine_row *)a)->key, ((const struct engine_row *)b)->key);

@@ -16,7 +16,7 @@ static int replay(struct fixture *f, uint64_t base_id, uint64_t stamp)
     const struct record_op op = {
         .key = key_in(SPACE, "k"),
         .record = {.value = buffer_slice(&bytes), .stamp = stamp, .flags = RECORD_SPLICE}};
-    return log_splice_replay(f->e, &op, accepts_loss);
+    return log_splice_replay(f->e, &op, 0, accepts_loss);
 }
 
 static void expect_row(struct fixture *f, const char *value, unsigned flags)
@@ -48,6 +48,23 @@ static void test_base_on_disk(void **state)
     assert_int_equal(replay(&f, splice_base_id(1, 1, 0), 1), 0);
     accepts_loss = false;
     expect_row(&f, "", RECORD_TYPED);
+    finish(&f);
+}
+
+/* A replay may flush between a string's put and its edits. */
+static void test_edited_string_on_disk(void **state)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    struct fixture f;
+    start(&f, false);
+    put(&f, "k", "abc");
+    flush(&f);
+    restart(&f);
+    splice_encode(&bytes, &(struct splice){splice_base_id(1, 1, 0), 2, 1, slice_str("xy")});
+    const struct record_op op = {.key = key_in(SPACE, "k"),
+                                 .record = {.value = buffer_slice(&bytes), .flags = RECORD_SPLICE}};
+    assert_int_equal(log_splice_replay(f.e, &op, 0, false), 0);
+    expect_row(&f, "abxy", 0);
     finish(&f);
 }
 
@@ -87,7 +104,7 @@ static void test_other_base_with_the_same_stamp(void **state)
         assert_true(op.record.flags & RECORD_SPLICE);
         if (lost)
             engine_put(f.e, &op.key, &first);
-        assert_int_equal(log_splice_replay(f.e, &op, false), 0);
+        assert_int_equal(log_splice_replay(f.e, &op, 0, false), 0);
         expect_row(&f, lost ? "" : "2" BASE "!", RECORD_TYPED);
         finish(&f);
     }
@@ -126,6 +143,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_base_on_disk),
+        cmocka_unit_test(test_edited_string_on_disk),
         cmocka_unit_test(test_wrong_base),
         cmocka_unit_test(test_other_base_with_the_same_stamp),
         cmocka_unit_test(test_flushed_bases_are_limited),
