@@ -6,6 +6,14 @@
 #include "node/config.h"
 #include "node/log_splice.h"
 
+int call_read_unassembled(struct call *c, const struct key *key, struct record *ret_record)
+{
+    c->reads_parts = true;
+    int st = call_read(c, key, ret_record);
+    c->reads_parts = false;
+    return st;
+}
+
 bool call_string_open(struct call *c, const struct key *key, struct call_string *ret_string)
 {
     struct record record;

@@ -16,6 +16,8 @@ struct call_string {
     struct record record; /* not for handlers: it may be a header */
 };
 
+/* As call_read(), but a string that this script or transaction has edited may come as a header. */
+int call_read_unassembled(struct call *c, const struct key *key, struct record *ret_record);
 /* As call_read_string(). false: the handler returns. */
 bool call_string_open(struct call *c, const struct key *key, struct call_string *ret_string);
 /* Copies `len` bytes from `offset` on. Bytes past the end are zeros. */

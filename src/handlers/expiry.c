@@ -3,6 +3,7 @@
 
 #include "base/status.h"
 #include "call/call.h"
+#include "call/call_edit.h"
 #include "call/handlers.h"
 
 static bool is_seconds(enum expiry_unit unit)
@@ -109,12 +110,16 @@ static void expire_generic(struct call *c, enum expiry_unit unit)
         return;
     }
     struct record r;
-    int st = call_read(c, call_key(c, 1), &r);
+    int st = call_read_unassembled(c, call_key(c, 1), &r);
     if (st == ST_COLD)
         return;
     uint64_t current = st == 0 ? record_expiry(&r) : 0;
     if (st < 0 || !expire_allowed(flags, current, when)) {
         reply_int(c, 0);
+        return;
+    }
+    if (record_is_header(&r) && call_read(c, call_key(c, 1), &r) != 0) {
+        reply_int(c, 0); /* the run has stopped, and its reply is dropped */
         return;
     }
     if (!call_has_room(c, r.value.len))
