@@ -208,8 +208,8 @@ static void test_long_queue(void **state)
     rig_run(&rig, 20000000);
     uint64_t begin_us = world_now_us(rig.world);
     for (unsigned i = 0; i < CLIENTS; i++) {
-        static const char line[] =
-            "EVAL \"return redis.call('SETRANGE', KEYS[1], 2^20, 'x')\" 1 k\r\n";
+        static const char line[] = "EVAL \"redis.call('DEL', KEYS[1]) "
+                                   "return redis.call('SETRANGE', KEYS[1], 2^20, 'x')\" 1 k\r\n";
         c[i] = client_connect(&rig, i % 3 + 1);
         client_send(c[i], line, sizeof(line) - 1);
     }
