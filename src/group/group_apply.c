@@ -308,19 +308,17 @@ int group_get_read(struct group_apply *apply, const struct key *key, struct reco
  * counter is the entry's index, and no count of what was written: a command for a keyspace that was
  * dropped meanwhile may find its rows here, and not there (machine/machine.h), and replicas are
  * compared with their counters. */
-static inline struct record stamped(struct group_apply *apply, const struct key *key,
-                                    const struct record *record)
+static inline void stamp_record(struct group_apply *apply, const struct key *key,
+                                struct record *put)
 {
     struct group *g = apply->group;
-    struct record put = *record;
     CHECK(key->partition == g->partition);
-    put.actor = NODE_ACTOR_GROUP;
-    put.counter = apply->index;
-    put.stamp = apply->stamp;
+    put->actor = NODE_ACTOR_GROUP;
+    put->counter = apply->index;
+    put->stamp = apply->stamp;
     engine_partition(g->shard->engine, g->partition)->counter = apply->index;
     g->rows_used++;
     metrics_add(&g->shard->writes, 1);
-    return put;
 }
 
 void group_write(struct group_apply *apply, const struct key *key, const struct record *record)
@@ -332,7 +330,8 @@ void group_write(struct group_apply *apply, const struct key *key, const struct 
         shard_fence_directory(g->shard);
     if (record->flags & RECORD_TOMBSTONE)
         node_ask_reserve(g->shard->node);
-    const struct record put = stamped(apply, key, record);
+    struct record put = *record;
+    stamp_record(apply, key, &put);
     engine_put(g->shard->engine, key, &put);
     shard_tell_watchers(g->shard, key);
 }
@@ -340,7 +339,8 @@ void group_write(struct group_apply *apply, const struct key *key, const struct 
 void group_edit(struct group_apply *apply, const struct key *key, const struct record *base,
                 const struct edit *edit)
 {
-    struct record put = stamped(apply, key, base);
+    struct record put = *base;
+    stamp_record(apply, key, &put);
     engine_edit(apply->group->shard->engine, key, &put, edit);
     shard_tell_watchers(apply->group->shard, key);
 }

@@ -357,7 +357,8 @@ int shard_pressure_status(const struct shard *s)
 /* Adds the operation to the turn's batch: to the record of the atomic command, or as its own.
  * Larger values than LOG_REF_BYTES_MIN are not copied but written at once, while their owner still
  * has them. */
-static void batch_add(struct shard *s, const struct record_op *op)
+static inline __attribute__((always_inline)) void batch_add(struct shard *s,
+                                                            const struct record_op *op)
 {
     struct shard_state *state = state_of(s);
     if (s->atomic_depth > 0) {
