@@ -12,7 +12,8 @@
  *             | u16 number   from format 5 on
  *             | u32 history | u32 seconds   from format 6 on
  *             | u32 next | u64 copier | u8 inherited | u8 cancelled | u16 former home
- *             | u64 sealed ms | u8 atomic   in format 7, which WIRE_FEATURE_RESHARD brings
+ *             | u64 sealed ms | u8 atomic   from format 7 on, which WIRE_FEATURE_RESHARD brings
+ *             | size limit   in format 8, which WIRE_FEATURE_MAXSIZE brings
  *   u16 n | n x setting    ascending by name:  text name | text value
  *   u64 users' epoch | u32 length | users    from format 3 on: cluster/cluster_users.c
  *   u64 libraries' epoch | u32 length | libraries    if STATE_LIBRARIES is added to the format
@@ -20,7 +21,7 @@
  *   map                    the rest: ring/map_code.h
  *   text: u16 length | bytes
  *
- * Formats 4 to 7 may have no users: their epoch is 0 then. Format 2 has no users. Format 1 has no
+ * Formats 4 to 8 may have no users: their epoch is 0 then. Format 2 has no users. Format 1 has no
  * places: keyspaces without a number have those behind the numbers, in their order.
  */
 #include <stdlib.h>
@@ -36,7 +37,8 @@
 #include "ring/slot.h"
 #include "wire/version.h"
 
-#define STATE_FORMAT           7
+#define STATE_FORMAT           8
+#define STATE_FORMAT_RESHARD   7
 #define STATE_FORMAT_HISTORIES 6
 #define STATE_FORMAT_NUMBERS   5
 #define STATE_FORMAT_HOMES     4
@@ -80,6 +82,8 @@ static void put_keyspace(struct buffer *out, const struct cluster_keyspace *k, u
         buffer_append_u64(out, k->sealed_ms);
         buffer_append_u8(out, k->atomic);
     }
+    if (format > STATE_FORMAT_RESHARD)
+        size_limit_append(out, k->limit);
 }
 
 static void put_member(struct buffer *out, const struct cluster_member *m)
@@ -108,8 +112,10 @@ static bool places_follow(const struct cluster_state *s)
 /* The format that the keyspaces' options need; 0: any will do. */
 static uint8_t format_of_options(const struct cluster_state *s)
 {
-    if (s->features >> WIRE_FEATURE_RESHARD & 1)
+    if (s->features >> WIRE_FEATURE_MAXSIZE & 1)
         return STATE_FORMAT;
+    if (s->features >> WIRE_FEATURE_RESHARD & 1)
+        return STATE_FORMAT_RESHARD;
     for (unsigned i = 0; i < s->keyspace_count; i++)
         if (s->keyspaces[i].history != 0)
             return STATE_FORMAT_HISTORIES;
@@ -208,6 +214,8 @@ static void get_keyspace(struct reader *r, struct cluster_state *s, uint8_t form
         k->sealed_ms = reader_u64(r);
         k->atomic = get_flag(r);
     }
+    if (format > STATE_FORMAT_RESHARD)
+        k->limit = size_limit_read(r);
     unsigned place = placed ? k->place : cluster_keyspace_place(s, name);
     if (!cluster_keyspace_name_ok(name) || place >= CLUSTER_KEYSPACES_MAX) {
         r->failed = true;
@@ -405,6 +413,13 @@ static bool history_fits(const struct cluster_state *s, const struct cluster_key
            (s->features >> WIRE_FEATURE_HISTORY & 1);
 }
 
+static bool limit_fits(const struct cluster_state *s, const struct cluster_keyspace *k)
+{
+    return k->limit.bytes == 0 ||
+           (!cluster_state_is_quorum(s, k->layer) && cluster_state_has_trees(s) &&
+            !(size_limit_evicts(k->limit) && k->history != 0));
+}
+
 /* Keyspaces are few enough for a sort, and too many for pairs. */
 static const char *keyspaces_broken(const struct cluster_state *s)
 {
@@ -427,6 +442,8 @@ static const char *keyspaces_broken(const struct cluster_state *s)
             return "a keyspace with a number that it can't have";
         if (!history_fits(s, k))
             return "a keyspace with a history that it can't have";
+        if (!limit_fits(s, k))
+            return "a keyspace with a size limit that it can't have";
         if (!cluster_reshard_fits(s, k))
             return "a keyspace that can't be spreading, or have spread";
         incarnations[i] = k->incarnation;

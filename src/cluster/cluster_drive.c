@@ -259,7 +259,8 @@ static void append_named_one(struct buffer *out, const struct node_keyspaces *k,
                                     (k->number[db] != 0 ? CLUSTER_FOUND_NUMBER : 0)));
     buffer_append_u32(out, id);
     buffer_append_u32(out, k->id[db]);
-    buffer_append_u64(out, k->ttl_ms[db] | (k->history[db] != 0 ? CLUSTER_FOUND_HISTORY : 0));
+    buffer_append_u64(out, k->ttl_ms[db] | (k->history[db] != 0 ? CLUSTER_FOUND_HISTORY : 0) |
+                               (k->limit[db].bytes != 0 ? CLUSTER_FOUND_LIMIT : 0));
     buffer_append_u16(out, (uint16_t)strlen(name));
     buffer_append_str(out, name);
     if (home)
@@ -270,9 +271,11 @@ static void append_named_one(struct buffer *out, const struct node_keyspaces *k,
         buffer_append_u32(out, k->history[db]);
         buffer_append_u32(out, k->history_seconds[db]);
     }
+    if (k->limit[db].bytes != 0)
+        size_limit_append(out, k->limit[db]);
 }
 
-/* Keyspaces with names of their own, TTLs, homes and histories, as the founder has them
+/* Keyspaces with names of their own, TTLs, homes, histories and limits, as the founder has them
  * (cluster_commands.def). */
 static void append_named(struct buffer *out, const struct node *node,
                          const struct node_keyspaces *k)
@@ -280,7 +283,8 @@ static void append_named(struct buffer *out, const struct node *node,
     uint32_t last = 0;
     for (unsigned db = 0; db < NODE_DBS; db++) {
         char number[4];
-        if (k->ttl_ms[db] != 0 || k->home[db] != SLOT_NO_HOME || k->history[db] != 0)
+        if (k->ttl_ms[db] != 0 || k->home[db] != SLOT_NO_HOME || k->history[db] != 0 ||
+            k->limit[db].bytes != 0)
             append_named_one(out, k, db, db, node_space_name(node, db, number));
     }
     for (;;) { /* in the order of their ids */

@@ -47,9 +47,11 @@ static bool found_next(struct found_reader *r, struct cluster_keyspace *k, struc
     k->home = place & CLUSTER_FOUND_HOME ? reader_u16(left) : SLOT_NO_HOME;
     k->number = place & CLUSTER_FOUND_NUMBER ? reader_u16(left) : 0;
     bool history = (k->ttl_ms & CLUSTER_FOUND_HISTORY) != 0;
-    k->ttl_ms &= ~CLUSTER_FOUND_HISTORY;
+    bool limited = (k->ttl_ms & CLUSTER_FOUND_LIMIT) != 0;
+    k->ttl_ms &= ~(CLUSTER_FOUND_HISTORY | CLUSTER_FOUND_LIMIT);
     k->history = history ? reader_u32(left) : 0;
     k->history_seconds = history ? reader_u32(left) : 0;
+    k->limit = limited ? size_limit_read(left) : (struct size_limit){0};
     if (!cluster_keyspace_name_ok(*ret_name) || k->ttl_ms > CLUSTER_TTL_MS_MAX ||
         (history && (k->history == 0 || k->history_seconds == 0 ||
                      k->history_seconds > CLUSTER_HISTORY_SECONDS_MAX)) ||
@@ -85,6 +87,11 @@ static int check_incarnations(const struct cluster_found *c, uint8_t mode,
                                c->keyspace_last >= CLUSTER_TYPES_ID_END))
             return cluster_refuse(result, ST_INVALID,
                                   "a keyspace has a history that it can't have");
+        if (k.limit.bytes != 0 &&
+            (mode != RING_STRONG || c->keyspace_last >= CLUSTER_TYPES_ID_END ||
+             (size_limit_evicts(k.limit) && k.history != 0)))
+            return cluster_refuse(result, ST_INVALID,
+                                  "a keyspace has a size limit that it can't have");
         int number = cluster_keyspace_number(name);
         if (number >= 0) { /* a numbered keyspace, listed again for its TTL */
             sound = bytes_get_u32(r.numbers.data + 4 * number) == k.incarnation;
@@ -147,6 +154,9 @@ static void found_named(struct cluster_state *s, const struct cluster_found *c, 
         to->history_seconds = k.history_seconds;
         if (k.history != 0)
             s->features |= UINT64_C(1) << WIRE_FEATURE_HISTORY | UINT64_C(1) << WIRE_FEATURE_TYPES;
+        to->limit = k.limit;
+        if (k.limit.bytes != 0)
+            s->features |= UINT64_C(1) << WIRE_FEATURE_MAXSIZE | UINT64_C(1) << WIRE_FEATURE_TYPES;
         if (number >= 0)
             continue;
         to->number = k.number;

@@ -415,6 +415,8 @@ int cluster_do_history(struct cluster_state *s, const struct cluster_history *c,
         return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
     if (k->inherited)
         return cluster_refuse(result, ST_AGAIN, CLUSTER_INHERITED_TEXT, k->name);
+    if (c->seconds != 0 && size_limit_evicts(k->limit))
+        return cluster_refuse(result, ST_DENIED, SIZE_LIMIT_HISTORY_TEXT);
     bool begins = c->seconds != 0 && k->history == 0;
     if (begins && s->keyspace_last + 1 >= CLUSTER_TYPES_ID_END)
         return cluster_refuse(result, ST_LIMIT, "the ids of keyspaces are used up");
@@ -424,6 +426,31 @@ int cluster_do_history(struct cluster_state *s, const struct cluster_history *c,
     s->features |= UINT64_C(1) << WIRE_FEATURE_TYPES;
     k->history = begins ? ++s->keyspace_last : c->seconds != 0 ? k->history : 0;
     k->history_seconds = c->seconds;
+    k->epoch = ring_map_epoch(s->map);
+    return 0;
+}
+
+int cluster_do_maxsize(struct cluster_state *s, const struct cluster_maxsize *c,
+                       struct cluster_result *result)
+{
+    const struct size_limit limit = {c->bytes, c->policy};
+    struct cluster_keyspace *k;
+    if (!(s->features >> WIRE_FEATURE_MAXSIZE & 1))
+        return cluster_refuse(result, ST_VERSION, "feature %u is not on", WIRE_FEATURE_MAXSIZE);
+    if (!size_limit_valid(limit))
+        return cluster_refuse(result, ST_RANGE, "MAXSIZE or POLICY is out of range");
+    int st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
+    if (st == 0)
+        st = cluster_feature_check(s, WIRE_FEATURE_TYPES, result);
+    if (st != 0)
+        return st;
+    if (cluster_state_is_quorum(s, k->layer))
+        return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
+    if (size_limit_evicts(limit) && k->history != 0)
+        return cluster_refuse(result, ST_DENIED, SIZE_LIMIT_HISTORY_TEXT);
+    cluster_begin(s);
+    s->features |= UINT64_C(1) << WIRE_FEATURE_TYPES;
+    k->limit = limit;
     k->epoch = ring_map_epoch(s->map);
     return 0;
 }

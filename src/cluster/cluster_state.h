@@ -24,6 +24,7 @@
 #include "base/buffer.h"
 #include "base/slice.h"
 #include "cluster/cluster_command.h"
+#include "node/size_limit.h"
 #include "ring/map.h"
 
 #define CLUSTER_NAME_BYTES_MAX      63u /* of members and settings */
@@ -33,6 +34,7 @@
 #define CLUSTER_TTL_MS_MAX          (UINT64_C(1000000000) * 1000)
 #define CLUSTER_HISTORY_SECONDS_MAX (366u * 24 * 3600)
 #define CLUSTER_FOUND_HISTORY       (UINT64_C(1) << 63) /* in a keyspace's TTL in CLUSTER_FOUND */
+#define CLUSTER_FOUND_LIMIT         (UINT64_C(1) << 62) /* likewise */
 #define CLUSTER_SETTINGS_MAX        128u
 #define CLUSTER_USERS_BYTES_MAX     (256u << 10) /* of all: each change of the state is sent whole */
 #define CLUSTER_USER_NAME_BYTES_MAX 128u
@@ -66,6 +68,7 @@ struct cluster_keyspace {
     uint64_t ttl_ms;  /* of keys written without a life of their own; 0: none */
     uint32_t history; /* its id (call/history.h), which no incarnation has; 0: none */
     uint32_t history_seconds;
+    struct size_limit limit;
     uint16_t home;   /* of the incarnation (ring/slot.h) */
     uint16_t number; /* given by KEYSPACE ... DB; 0: none */
     uint8_t layer;   /* of the map: mode and replicas */

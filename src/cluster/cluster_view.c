@@ -149,13 +149,15 @@ bool cluster_view_keyspaces(const struct cluster_view *view, const struct node *
         k->number[db] = named ? keyspace->number : 0;
         k->history[db] = keyspace != NULL ? keyspace->history : 0;
         k->history_seconds[db] = keyspace != NULL ? keyspace->history_seconds : 0;
+        k->limit[db] = keyspace != NULL ? keyspace->limit : (struct size_limit){0};
         memset(k->name[db], 0, sizeof(k->name[db]));
         if (named)
             memcpy(k->name[db], keyspace->name, strlen(keyspace->name));
         other = other || k->id[db] != node_keyspace(node, db) || k->born[db] != now->born[db] ||
                 k->ttl_ms[db] != now->ttl_ms[db] || k->home[db] != now->home[db] ||
                 k->number[db] != now->number[db] || k->history[db] != now->history[db] ||
-                k->history_seconds[db] != now->history_seconds[db];
+                k->history_seconds[db] != now->history_seconds[db] ||
+                !size_limit_equal(k->limit[db], now->limit[db]);
     }
     return other;
 }

@@ -87,6 +87,7 @@ struct session {
         unconfirmed_us; /* when it began to wait for a confirmed cluster state; 0: it has not */
     uint64_t libraries_since_us; /* when it began to wait in relay_functions.c, or 0 */
     uint64_t unknown_since_us;   /* when it began to wait for the cluster's state; 0: not waiting */
+    uint64_t eviction_since_us;  /* when it began to wait in admit_size.c, or 0 */
     struct fetch *fetch;
     struct gather *gather;  /* commands that run elsewhere, until all are answered */
     unsigned fetch_rounds;  /* fetches for the current command, whose keys may evict each other */

@@ -18,13 +18,14 @@
     X(net_output_bytes, "bytes written to clients")                                       \
     X(keyspace_hits, "reads that found a live key")                                       \
     X(keyspace_misses, "reads that found none")                                           \
-    X(evicted_keys, "keys removed by maxmemory-policy")                                   \
+    X(evicted_keys, "keys removed by maxmemory-policy, or a keyspace's POLICY")           \
     X(error_replies, "error replies")                                                     \
     X(acl_denied_auth, "logins refused")                                                  \
     X(acl_denied_command, "commands refused for what the user may run")                   \
     X(acl_denied_key, "commands refused for the keys that the user may access")           \
     X(acl_denied_channel, "commands refused for the channels")                            \
     X(writes_refused_diskfull, "writes refused for lack of disk space")                   \
+    X(writes_refused_maxsize, "writes refused for a keyspace's MAXSIZE")                  \
     X(writes_slowed, "times a writer was parked by back-pressure")                        \
     X(request_memory_waits, "times that a request waited for memory")                     \
     X(cold_waits, "commands that waited for a read from disk")                            \

@@ -20,6 +20,7 @@
 #include "node/pace.h"
 #include "node/reshard_status.h"
 #include "node/shard.h"
+#include "node/size_limit.h"
 #include "ring/member.h"
 #include "ring/slot.h"
 
@@ -42,13 +43,14 @@ struct groups;   /* group/groups.h */
  * for the keyspace's whole life, so that who was in one that is gone is told, whatever is there
  * now. Stored whole, in log records (LOG_META) and in the cold tier under "keyspaces":
  *
- *   u8 format 5 | u64 version | u32 next_id | u8 NODE_DBS | NODE_DBS x u32 id
+ *   u8 format 6 | u64 version | u32 next_id | u8 NODE_DBS | NODE_DBS x u32 id
  *   | u8 n | n x (u8 place | u32 id | u32 born | u64 ttl_ms | u8 length | name | u16 home
- *                 | u16 number | u32 history | u32 seconds)
+ *                 | u16 number | u32 history | u32 seconds | size limit)
  *
- * where n are the named ones, and those of numbers with a TTL, a home or a history (without a
- * name). Format 4 has no histories, format 3 no given numbers either, format 2 no homes, format 1
- * ends before n. An id below next_id that is not in the map is dropped. */
+ * where n are the named ones, and those of numbers with a TTL, a home, a history or a limit
+ * (without a name). Format 5 has no limits, format 4 no histories either, format 3 no given
+ * numbers, format 2 no homes, format 1 ends before n. An id below next_id that is not in the map is
+ * dropped. */
 struct node_keyspaces {
     uint64_t version;
     uint64_t sequence; /* odd while the map is being changed */
@@ -61,6 +63,8 @@ struct node_keyspaces {
     uint32_t history[NODE_SPACES]; /* its id (call/history.h), from next_id too; 0: none */
     uint32_t history_seconds[NODE_SPACES];
     uint64_t histories; /* the places that have one, a bit each */
+    uint64_t limited;   /* the places that have a size limit, a bit each */
+    struct size_limit limit[NODE_SPACES];
     char name[NODE_SPACES][NODE_SPACE_NAME_BYTES_MAX + 1]; /* "": a number's, or empty */
 };
 
@@ -290,6 +294,8 @@ struct node {
     struct recovery_notes *recovery_notes;
     struct large large;
     uint64_t kept_bytes; /* node/shares.h; relaxed atomic */
+    /* By place: the writes that this node refused for the size limit. Relaxed atomics. */
+    uint64_t size_refusals[NODE_SPACES];
     struct reshard_status reshard;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
@@ -476,6 +482,7 @@ void node_space_renumber(struct node *node, struct shard *s, unsigned db, uint16
 void node_space_ttl(struct node *node, struct shard *s, unsigned db, uint64_t ttl_ms);
 /* seconds 0 ends the history. One that exists keeps its id. */
 void node_space_history(struct node *node, struct shard *s, unsigned db, uint32_t seconds);
+void node_space_limit(struct node *node, struct shard *s, unsigned db, struct size_limit limit);
 void node_space_rehome(struct node *node, struct shard *s, unsigned db,
                        uint16_t home);                                 /* flushes */
 void node_space_drop(struct node *node, struct shard *s, unsigned db); /* none of the numbers */

@@ -147,17 +147,19 @@ void node_keyspaces_install(struct node_keyspaces *to, const struct node_keyspac
     __atomic_store_n(&to->sequence, sequence + 1, __ATOMIC_RELAXED);
     /* Release order: a reader that sees any of these stores also sees the odd sequence. */
     __atomic_store_n(&to->next_id, k->next_id, __ATOMIC_RELEASE);
-    to->histories = 0;
+    to->histories = to->limited = 0;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         __atomic_store_n(&to->id[db], k->id[db], __ATOMIC_RELEASE);
         __atomic_store_n(&to->history[db], k->history[db], __ATOMIC_RELEASE);
         to->histories |= (uint64_t)(k->history[db] != 0) << db;
+        to->limited |= (uint64_t)(k->limit[db].bytes != 0) << db;
         __atomic_store_n(&to->home[db], k->home[db], __ATOMIC_RELAXED);
     }
     /* read only by a shard's holder, or by a thread that a hold stops */
     memcpy(to->born, k->born, sizeof(to->born));
     memcpy(to->ttl_ms, k->ttl_ms, sizeof(to->ttl_ms));
     memcpy(to->history_seconds, k->history_seconds, sizeof(to->history_seconds));
+    memcpy(to->limit, k->limit, sizeof(to->limit));
     memcpy(to->number, k->number, sizeof(to->number));
     memcpy(to->name, k->name, sizeof(to->name));
     __atomic_store_n(&to->sequence, sequence + 2, __ATOMIC_RELEASE);
@@ -205,6 +207,14 @@ void node_keyspaces_drop_old(struct node *node, const struct node_keyspaces *bef
     }
 }
 
+/* A keyspace's count of refusals ends with its limit. */
+static void refusals_drop_old(struct node *node, const struct node_keyspaces *before)
+{
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        if (node->keyspaces.limit[db].bytes == 0 || node->keyspaces.born[db] != before->born[db])
+            __atomic_store_n(&node->size_refusals[db], 0, __ATOMIC_RELAXED);
+}
+
 static void keyspaces_change(struct node *node, struct shard *s, struct node_keyspaces *k)
 {
     struct node_keyspaces before = node->keyspaces;
@@ -216,6 +226,7 @@ static void keyspaces_change(struct node *node, struct shard *s, struct node_key
         shard_upgrade_directory(s);
     shard_log_meta(s, buffer_slice(&encoded));
     node_keyspaces_drop_old(node, &before);
+    refusals_drop_old(node, &before);
     /* Later reads show the change, so their replies must wait until it is committed. */
     for (unsigned partition = 0; partition < node->partitions; partition++) {
         struct shard *owner = node->shard[node_shard_index(node, (uint16_t)partition)];
@@ -312,6 +323,17 @@ void node_space_history(struct node *node, struct shard *s, unsigned db, uint32_
     keyspaces_change(node, s, &k);
 }
 
+void node_space_limit(struct node *node, struct shard *s, unsigned db, struct size_limit limit)
+{
+    CHECK(db < NODE_SPACES && node_space_there(node, db));
+    CHECK(size_limit_valid(limit));
+    struct node_keyspaces k = node->keyspaces;
+    k.limit[db] = limit;
+    shard_upgrade_directory(s);
+    shard_fence_directory(s);
+    keyspaces_change(node, s, &k);
+}
+
 void node_space_drop(struct node *node, struct shard *s, unsigned db)
 {
     CHECK(db >= NODE_DBS && db < NODE_SPACES && node_space_there(node, db));
@@ -322,6 +344,7 @@ void node_space_drop(struct node *node, struct shard *s, unsigned db)
     k.history[db] = k.history_seconds[db] = 0;
     k.home[db] = SLOT_NO_HOME;
     k.ttl_ms[db] = 0;
+    k.limit[db] = (struct size_limit){0};
     memset(k.name[db], 0, sizeof(k.name[db]));
     keyspaces_change(node, s, &k);
 }
@@ -339,4 +362,5 @@ void node_keyspaces_follow(struct node *node, const struct node_keyspaces *to)
     }
     node_keyspaces_install(&node->keyspaces, &k);
     histories_drop_old(node, &before, to->next_id);
+    refusals_drop_old(node, &before);
 }

@@ -2,21 +2,24 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/reader.h"
 #include "base/status.h"
 #include "node/node_libraries.h"
 #include "node/node_private.h"
 
-#define KEYSPACES_FORMAT          5
-#define KEYSPACES_FORMAT_GIVEN    4
-#define KEYSPACES_FORMAT_HOMES    3
-#define KEYSPACES_FORMAT_HOMELESS 2
-#define KEYSPACES_FORMAT_NUMBERS  1 /* only the numbered keyspaces, without TTLs */
-#define KEYSPACES_HEADER_BYTES    (1 + 8 + 4 + 1)
-#define SPACE_HEADER_BYTES        (1 + 4 + 4 + 8 + 1)
+#define KEYSPACES_FORMAT           6
+#define KEYSPACES_FORMAT_HISTORIES 5
+#define KEYSPACES_FORMAT_GIVEN     4
+#define KEYSPACES_FORMAT_HOMES     3
+#define KEYSPACES_FORMAT_HOMELESS  2
+#define KEYSPACES_FORMAT_NUMBERS   1 /* only the numbered keyspaces, without TTLs */
+#define KEYSPACES_HEADER_BYTES     (1 + 8 + 4 + 1)
+#define SPACE_HEADER_BYTES         (1 + 4 + 4 + 8 + 1)
 
 static bool space_told(const struct node_keyspaces *k, unsigned db)
 {
-    return db < NODE_DBS ? k->ttl_ms[db] != 0 || k->home[db] != SLOT_NO_HOME || k->history[db] != 0
+    return db < NODE_DBS ? k->ttl_ms[db] != 0 || k->home[db] != SLOT_NO_HOME ||
+                               k->history[db] != 0 || k->limit[db].bytes != 0
                          : k->id[db] != NODE_SPACE_NONE;
 }
 
@@ -36,7 +39,8 @@ void node_keyspaces_encode_map(const struct node *node, struct buffer *out)
         if (k->id[db] != NODE_SPACE_NONE && k->id[db] >= next_id)
             next_id = k->id[db] + 1;
     }
-    uint8_t format = k->histories != 0                ? KEYSPACES_FORMAT
+    uint8_t format = k->limited != 0                  ? KEYSPACES_FORMAT
+                     : k->histories != 0              ? KEYSPACES_FORMAT_HISTORIES
                      : node_keyspaces_have_numbers(k) ? KEYSPACES_FORMAT_GIVEN
                      : node_has_homes(node)           ? KEYSPACES_FORMAT_HOMES
                      : told > 0                       ? KEYSPACES_FORMAT_HOMELESS
@@ -62,10 +66,12 @@ void node_keyspaces_encode_map(const struct node *node, struct buffer *out)
             buffer_append_u16(out, k->home[db]);
         if (format >= KEYSPACES_FORMAT_GIVEN)
             buffer_append_u16(out, k->number[db]);
-        if (format == KEYSPACES_FORMAT) {
+        if (format >= KEYSPACES_FORMAT_HISTORIES) {
             buffer_append_u32(out, k->history[db]);
             buffer_append_u32(out, k->history_seconds[db]);
         }
+        if (format == KEYSPACES_FORMAT)
+            size_limit_append(out, k->limit[db]);
     }
 }
 
@@ -74,7 +80,7 @@ void node_keyspaces_encode_map(const struct node *node, struct buffer *out)
 static bool spaces_decode(struct slice left, unsigned format, struct node_keyspaces *k)
 {
     bool homes = format >= KEYSPACES_FORMAT_HOMES, numbers = format >= KEYSPACES_FORMAT_GIVEN;
-    bool histories = format == KEYSPACES_FORMAT;
+    bool histories = format >= KEYSPACES_FORMAT_HISTORIES;
     size_t tail_bytes = sizeof(uint16_t) * (homes + numbers) + 2 * sizeof(uint32_t) * histories;
     if (left.len == 0)
         return false;
@@ -105,7 +111,13 @@ static bool spaces_decode(struct slice left, unsigned format, struct node_keyspa
         k->history_seconds[db] = histories ? bytes_get_u32(name.data + len - 4) : 0;
         if ((k->history[db] == 0) != (k->history_seconds[db] == 0) || k->history[db] >= k->next_id)
             return false;
-        left = slice_make(name.data + len, left.len - SPACE_HEADER_BYTES - len);
+        struct reader rest = {.left =
+                                  slice_make(name.data + len, left.len - SPACE_HEADER_BYTES - len)};
+        if (format == KEYSPACES_FORMAT)
+            k->limit[db] = size_limit_read(&rest);
+        if (rest.failed)
+            return false;
+        left = rest.left;
     }
     return left.len == 0;
 }
