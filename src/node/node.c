@@ -8,6 +8,7 @@
 #include "node/flush_events.h"
 #include "node/recovery_notes.h"
 #include "node/refused.h"
+#include "node/sizes.h"
 #include "ring/map.h"
 
 int node_create(const struct node_options *options, struct node **ret_node)
@@ -24,6 +25,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
     node->refused = refused_create();
     node->flush_events = flush_events_create();
     node->recovery_notes = recovery_notes_create();
+    node->sizes = sizes_create();
     node->leader_hints = mem_zalloc(node->places * sizeof(*node->leader_hints));
     node->parts = mem_zalloc(node->places * sizeof(*node->parts));
     node->busy = busy_create();
@@ -63,6 +65,7 @@ void node_free(struct node *node)
     free(node->refused);
     free(node->flush_events);
     recovery_notes_free(node->recovery_notes);
+    sizes_free(node->sizes);
     free(node->leader_hints);
     free(node->parts);
     busy_free(node->busy);

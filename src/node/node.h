@@ -288,6 +288,8 @@ struct node {
     struct refused *refused; /* node/refused.h */
     struct flush_events *flush_events;
     struct recovery_notes *recovery_notes;
+    struct sizes *sizes;      /* node/sizes.h */
+    uint64_t sizes_wanted_us; /* sizes_wanted() is 0 from then on; atomic */
     struct large large;
     uint64_t kept_bytes; /* node/shares.h; relaxed atomic */
     struct reshard_status reshard;

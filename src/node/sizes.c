@@ -1,0 +1,241 @@
+#include "node/sizes.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/planted.h"
+#include "base/reader.h"
+
+#define FORMAT         9
+#define ROW_BYTES      18
+#define EXCESS_PARTS   5
+#define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
+
+struct part {
+    uint64_t bytes, evictable_bytes;
+    uint64_t granted_bytes; /* for eviction, by the rounds since the report */
+    uint64_t fresh_until_us;
+};
+
+struct space {
+    /* Atomics, which are read without the lock. */
+    uint64_t incarnation, bytes, evictable_bytes, evictions, evictions_here, known;
+    uint64_t wanted_until_us, asks_until_us; /* by any node; by this one */
+
+    struct part *parts; /* one for a home, else by partition; NULL: it is not measured */
+    unsigned count;
+    uint64_t round;
+    struct sizes_pace pace;
+};
+
+struct sizes {
+    bool locked; /* a spin lock */
+    struct space spaces[NODE_SPACES];
+};
+
+static uint64_t get(const uint64_t *at)
+{
+    return __atomic_load_n(at, __ATOMIC_ACQUIRE);
+}
+
+static void set(uint64_t *at, uint64_t value) /* NOLINT(readability-non-const-parameter): stored */
+{
+    __atomic_store_n(at, value, __ATOMIC_RELEASE);
+}
+
+static struct space *lock(struct node *node, unsigned db)
+{
+    while (__atomic_test_and_set(&node->sizes->locked, __ATOMIC_ACQUIRE))
+        continue;
+    return &node->sizes->spaces[db];
+}
+
+static void unlock(struct node *node)
+{
+    __atomic_clear(&node->sizes->locked, __ATOMIC_RELEASE);
+}
+
+struct sizes *sizes_create(void)
+{
+    return mem_zalloc(sizeof(struct sizes));
+}
+
+void sizes_free(struct sizes *s)
+{
+    for (unsigned db = 0; s != NULL && db < NODE_SPACES; db++)
+        free(s->spaces[db].parts);
+    free(s);
+}
+
+struct keyspace_size sizes_of(const struct node *node, unsigned db)
+{
+    const struct space *s = &node->sizes->spaces[db];
+    struct keyspace_size size = {.evictions = get(&s->evictions),
+                                 .evictions_here = get(&s->evictions_here)};
+    if (get(&s->incarnation) != node_keyspace(node, db))
+        return size;
+    size.known = get(&s->known);
+    size.bytes = get(&s->bytes);
+    size.evictable_bytes = get(&s->evictable_bytes);
+    return size;
+}
+
+static void want(struct node *node, unsigned db, uint64_t until_us)
+{
+    set(&node->sizes->spaces[db].wanted_until_us, until_us);
+    set(&node->sizes_wanted_us, until_us);
+}
+
+void sizes_want(struct node *node, unsigned db, uint64_t now_us)
+{
+    set(&node->sizes->spaces[db].asks_until_us, now_us + SIZES_FRESH_US);
+    want(node, db, now_us + SIZES_WANT_US);
+}
+
+uint64_t sizes_wanted(const struct node *node, uint64_t now_us)
+{
+    uint64_t dbs = 0;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        dbs |= (uint64_t)(now_us < get(&node->sizes->spaces[db].wanted_until_us)) << db;
+    return dbs;
+}
+
+static void clear(struct space *s)
+{
+    set(&s->known, false);
+    set(&s->bytes, 0);
+    set(&s->evictable_bytes, 0);
+    free(s->parts);
+    s->parts = NULL;
+    s->pace = (struct sizes_pace){0};
+}
+
+void sizes_forget(struct node *node, unsigned db)
+{
+    struct space *s = lock(node, db);
+    clear(s);
+    set(&s->evictions, 0);
+    set(&s->evictions_here, 0);
+    unlock(node);
+}
+
+/* Starts from nothing after a flush. */
+static void follow_incarnation(const struct node *node, unsigned db, struct space *s)
+{
+    uint32_t incarnation = node_keyspace(node, db);
+    unsigned count = node_home(node, db) != SLOT_NO_HOME ? 1 : node->partitions;
+    if (s->parts != NULL && s->incarnation == incarnation && s->count == count)
+        return;
+    clear(s);
+    set(&s->incarnation, incarnation);
+    s->count = count;
+    s->parts = mem_zalloc(count * sizeof(*s->parts));
+}
+
+/* --- reports --- */
+
+void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
+                        uint64_t evictions, uint64_t now_us)
+{
+    buffer_append_u8(out, FORMAT);
+    buffer_append_u8(out, (uint8_t)db);
+    buffer_append_u32(out, node_keyspace(node, db));
+    buffer_append_u8(out, now_us < get(&node->sizes->spaces[db].asks_until_us));
+    buffer_append_u64(out, evictions);
+}
+
+void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
+                      uint64_t evictable_bytes)
+{
+    buffer_append_u16(out, (uint16_t)partition);
+    buffer_append_u64(out, bytes);
+    buffer_append_u64(out, evictable_bytes);
+}
+
+static void hear_part(struct space *s, struct reader *r, uint64_t now_us)
+{
+    unsigned partition = reader_u16(r);
+    uint64_t bytes = reader_u64(r), evictable_bytes = reader_u64(r);
+    if (s->count > 1 && partition >= s->count)
+        return;
+    struct part *p = &s->parts[s->count > 1 ? partition : 0];
+    if (bytes > PART_BYTES_MAX || evictable_bytes > bytes)
+        p->fresh_until_us = 0;
+    else
+        *p = (struct part){bytes, evictable_bytes, 0, now_us + SIZES_FRESH_US};
+}
+
+void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us)
+{
+    struct reader r = {.left = report};
+    unsigned format = reader_u8(&r), db = reader_u8(&r);
+    uint32_t incarnation = reader_u32(&r);
+    bool asks = reader_u8(&r);
+    uint64_t evictions = reader_u64(&r);
+    if (r.failed || format != FORMAT || db >= NODE_SPACES || r.left.len % ROW_BYTES != 0)
+        return;
+    struct space *s = lock(node, db);
+    follow_incarnation(node, db, s);
+    if (incarnation == s->incarnation) {
+        if (asks && !own)
+            want(node, db, now_us + SIZES_WANT_US);
+        set(&s->evictions, s->evictions + evictions);
+        set(&s->evictions_here, s->evictions_here + (own ? evictions : 0));
+        while (r.left.len > 0)
+            hear_part(s, &r, now_us);
+    }
+    unlock(node);
+}
+
+/* --- rounds --- */
+
+static void publish(struct space *s, uint64_t now_us)
+{
+    uint64_t bytes = 0, evictable_bytes = 0;
+    bool known = true;
+    for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
+        bytes += p->bytes;
+        evictable_bytes += p->evictable_bytes;
+        known &= now_us < p->fresh_until_us;
+    }
+    set(&s->bytes, bytes);
+    set(&s->evictable_bytes, evictable_bytes);
+    set(&s->known, known);
+}
+
+static struct sizes_pace grant(struct space *s, uint64_t limit_bytes, uint64_t now_us)
+{
+    uint64_t bytes = 0, evictable_bytes = 0;
+    for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
+        if (now_us >= p->fresh_until_us && !PLANTED(evict_by_stale_report))
+            continue;
+        bytes += p->bytes - p->granted_bytes;
+        evictable_bytes += p->evictable_bytes - p->granted_bytes;
+    }
+    if (limit_bytes == 0 || bytes <= limit_bytes || evictable_bytes == 0)
+        return (struct sizes_pace){0};
+    uint64_t due_bytes = (bytes - limit_bytes + EXCESS_PARTS - 1) / EXCESS_PARTS;
+    due_bytes = due_bytes < evictable_bytes ? due_bytes : evictable_bytes;
+    for (struct part *p = s->parts; p < s->parts + s->count; p++) {
+        unsigned __int128 left_bytes = p->evictable_bytes - p->granted_bytes;
+        if (!PLANTED(evict_by_stale_report))
+            p->granted_bytes +=
+                (uint64_t)((left_bytes * due_bytes + evictable_bytes - 1) / evictable_bytes);
+    }
+    return (struct sizes_pace){due_bytes, evictable_bytes};
+}
+
+struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t limit_bytes,
+                              uint64_t now_us)
+{
+    struct space *s = lock(node, db);
+    follow_incarnation(node, db, s);
+    publish(s, now_us);
+    if (now_us / SIZES_ROUND_US > s->round) {
+        s->round = now_us / SIZES_ROUND_US;
+        s->pace = grant(s, limit_bytes, now_us);
+    }
+    struct sizes_pace pace = s->pace;
+    unlock(node);
+    return pace;
+}

@@ -1,0 +1,63 @@
+/* The sizes of keyspaces with a limit, as this node knows them, and the pace of their eviction.
+ *
+ * Each shard reports the partitions that it leads to all nodes (route/size_limits.h). Each node adds
+ * the reports up in rounds. A partition that is being counted, or whose report is older than
+ * SIZES_FRESH_US, keeps its last value in the size, and counts as empty for eviction.
+ *
+ * A round evicts a fifth of the excess. It expects all leaders to do their part, and lowers their
+ * reports by that. So a report that is not renewed causes its excess to be evicted only once.
+ *
+ * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
+ *
+ *   u8 format 9 | u8 db | u32 incarnation | u8 1: count it | u64 evictions since the last report
+ *   | to the end: u16 partition | u64 bytes, all ones if unknown | u64 evictable bytes
+ *
+ * Any thread may call these functions. */
+#pragma once
+
+#include "node/node.h"
+
+#define SIZES_KEY_BYTES 48 /* what a key weighs besides its name and value */
+#define SIZES_ROUND_US  100000
+#define SIZES_FRESH_US  3000000
+#define SIZES_WANT_US   10000000
+#define SIZES_UNKNOWN   UINT64_MAX
+
+struct keyspace_size {
+    uint64_t bytes;
+    uint64_t evictable_bytes; /* by its policy */
+    uint64_t evictions;       /* on all nodes, as heard since this node's start */
+    uint64_t evictions_here;  /* those by this node */
+    bool known;               /* all partitions have a fresh count */
+};
+
+/* As of the last round; takes no lock. All zero unless the keyspace has a limit or is wanted. */
+struct keyspace_size sizes_of(const struct node *node, unsigned db);
+/* Has all nodes count a keyspace without a limit, for SIZES_WANT_US from now. Repeat it until the
+ * size is known, which it never is while a leader runs an older build. */
+void sizes_want(struct node *node, unsigned db, uint64_t now_us);
+
+/* --- for the shards that measure --- */
+
+struct sizes *sizes_create(void);
+void sizes_free(struct sizes *s);
+
+/* The keyspaces that some node wants counted, a bit each. */
+uint64_t sizes_wanted(const struct node *node, uint64_t now_us);
+
+void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
+                        uint64_t evictions, uint64_t now_us);
+void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
+                      uint64_t evictable_bytes);
+/* Ignores anything but a report on a current incarnation. */
+void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us);
+
+struct sizes_pace {
+    uint64_t bytes;           /* to evict in this round, on all nodes together */
+    uint64_t evictable_bytes; /* what they are taken from */
+};
+/* Begins a round if one is due, and returns the current one's pace. limit_bytes 0: no eviction. */
+struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t limit_bytes,
+                              uint64_t now_us);
+/* The keyspace is no longer measured. */
+void sizes_forget(struct node *node, unsigned db);
