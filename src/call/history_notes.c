@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "call/call.h"
 #include "store/cold_keys.h"
+#include "store/engine_tally.h"
 #include "store/overlay.h"
 
 #define KEY_LOG_BYTES (3 * SHARD_WRITE_BYTES) /* log overhead of one key's history rows */
@@ -125,14 +126,16 @@ void history_write_alone(struct shard *s, const struct key *key, const struct re
 bool history_resident(struct call *c, const struct key *key)
 {
     const struct history h = history_of_key(c->shard, key);
-    if (h.id == 0 || c->cold == NULL)
+    struct engine *e = node_shard(c->node, node_shard_index(c->node, key->partition))->engine;
+    if (c->cold == NULL || (h.id == 0 && !engine_weighs(e, key->keyspace)))
         return true;
     uint8_t name[HISTORY_NAME_BYTES];
-    const struct key rows[] = {call_key_needed(c, key),
-                               history_head_key(c->shard, h.id, key->partition, name)};
-    struct engine *e = node_shard(c->node, node_shard_index(c->node, key->partition))->engine;
+    struct key rows[2] = {call_key_needed(c, key)};
+    size_t count = 1;
+    if (h.id != 0)
+        rows[count++] = history_head_key(c->shard, h.id, key->partition, name);
     bool resident = true;
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+    for (size_t i = 0; i < count; i++) {
         struct record record;
         if (engine_look(e, &rows[i], &record) != ST_COLD)
             continue;

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "call/history.h"
+#include "node/node.h"
 
 struct call;
 
@@ -25,3 +26,9 @@ void history_write_alone(struct shard *s, const struct key *key, const struct re
 /* Whether all rows that a write of the key reads are in memory. Adds cold ones to c->cold. A write
  * is correct without this check, but may block its shard on the disk. */
 bool history_resident(struct call *c, const struct key *key);
+
+/* Whether a write has to call that. It also loads the old rows of weighed keyspaces. */
+static inline bool history_resident_needed(const struct node *node)
+{
+    return unlikely((node->keyspaces.histories | metrics_read(&node->sizes_measured)) != 0);
+}

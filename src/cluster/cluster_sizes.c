@@ -34,6 +34,7 @@
 #include "cluster/cluster_inner.h"
 #include "group/quorums.h"
 #include "node/recovery_notes.h"
+#include "node/sizes.h"
 
 #define FORMAT        1
 #define TELL_US       1000000
@@ -510,6 +511,7 @@ void cluster_sizes_heard(struct cluster *c, uint64_t from, struct slice body)
     if (cluster_state_member(cluster_newest(c), from) == NULL)
         return;
     recovery_notes_decode(node->recovery_notes, from, c->shard->now_us, body);
+    sizes_hear(node, body, false, c->shard->now_us);
     if (body.len < 1 || body.data[0] != FORMAT)
         return;
     body = slice_make(body.data + 1, body.len - 1);

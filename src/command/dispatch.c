@@ -194,7 +194,8 @@ static __attribute__((noinline)) void count_reply(struct session *s, const struc
     session_budget_unclaim(s);
 }
 
-/* With a history no write is blind. false: the command runs again when the rows are here. */
+/* With a history or a size limit no write is blind. false: the command runs again when the rows are
+ * here. */
 static bool histories_resident(struct call *c)
 {
     if (c->place != NULL || !((c->command->flags & CMD_WRITE) || c->command->does == DO_exec))
@@ -208,7 +209,7 @@ static bool histories_resident(struct call *c)
 static inline void run_handler(struct call *c)
 {
     const struct command *cmd = c->command;
-    if (c->key_count > 0 && unlikely(c->node->keyspaces.histories != 0) && !histories_resident(c))
+    if (c->key_count > 0 && history_resident_needed(c->node) && !histories_resident(c))
         return;
     bool atomic = (cmd->flags & CMD_WRITE) && (c->key_count > 1 || (cmd->flags & CMD_ATOMIC));
     if (atomic)

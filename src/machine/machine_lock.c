@@ -23,6 +23,8 @@
 #include "call/history_notes.h"
 #include "machine/machine_history.h"
 #include "machine/machine_step.h"
+#include "node/sizes.h"
+#include "store/engine_tally.h"
 
 #define NAME_KEPT 200 /* of a longer key, followed by hashes of all of it */
 
@@ -252,18 +254,20 @@ static bool has_event(const struct lock_key *k)
     return (k->flags & (MACHINE_KEY_PUT | MACHINE_KEY_DELETE)) != 0 && !step_is_node(k);
 }
 
-static void need_old(struct machine *m, struct group_apply *apply, const struct lock_key *k)
+static void need_old(struct machine *m, struct group_apply *apply, const struct lock_key *k,
+                     bool events)
 {
+    if (!has_event(k) || !(events || engine_weighs(m->shard->engine, k->incarnation)))
+        return;
     struct key key = step_row_key(m, apply->group, k);
-    key.header_only = true; /* for history_note() */
-    if (has_event(k))
-        group_need(apply, &key);
+    key.header_only = true; /* for history_note(), and for the tally */
+    group_need(apply, &key);
 }
 
 /* The keys that the step may write: its own, and those of row T. If that row is made in the same
  * entry, they are the keys of an earlier step there. */
 static void need_written(struct machine *m, struct group_apply *apply,
-                         const struct machine_opened *o, const struct step *s)
+                         const struct machine_opened *o, const struct step *s, bool events)
 {
     uint8_t bytes[TXN_NAME_BYTES];
     struct key name = txn_key(apply->group, MACHINE_ROW_TXN, &s->txn, bytes);
@@ -273,12 +277,12 @@ static void need_written(struct machine *m, struct group_apply *apply,
     uint32_t count = 0;
     step_skip_conditions(o, &r);
     for (uint32_t n = 0; n < o->commands && step_next_key(&r, o, &k); n++)
-        need_old(m, apply, &k);
+        need_old(m, apply, &k, events);
     if ((o->op == MACHINE_COMMIT || o->op == MACHINE_RESOLVE) &&
         group_look(apply->group, &name, &row) == 0)
         CHECK(row_open(row.value, &r, &count)); /* written here */
     for (; count > 0 && step_next_row_key(&r, &k); count--)
-        need_old(m, apply, &k);
+        need_old(m, apply, &k, events);
 }
 
 void machine_lock_prepare(struct machine *m, struct group_apply *apply,
@@ -291,8 +295,8 @@ void machine_lock_prepare(struct machine *m, struct group_apply *apply,
     if (o->op != MACHINE_RESOLVE) /* it brings the decision */
         need_txn(apply, MACHINE_ROW_DECISION, &s.txn);
     need_txn(apply, MACHINE_ROW_TXN, &s.txn);
-    if (unlikely(events) && step_sound(m, apply->group, o, &s))
-        need_written(m, apply, o, &s);
+    if (unlikely(events || sizes_measured(m->shard->node)) && step_sound(m, apply->group, o, &s))
+        need_written(m, apply, o, &s, events);
     if (!machine_op_locks(o->op) || !step_sound(m, apply->group, o, &s))
         return;
     bool locks = machine_gate_look(apply->group, &gate) != 0 || gate.txns > 0;

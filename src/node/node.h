@@ -294,6 +294,7 @@ struct node {
     struct recovery_notes *recovery_notes;
     struct sizes *sizes;      /* node/sizes.h */
     uint64_t sizes_wanted_us; /* sizes_wanted() is 0 from then on; atomic */
+    uint64_t sizes_measured;  /* the places that shards weigh, a bit each; atomic */
     struct large large;
     uint64_t kept_bytes; /* node/shares.h; relaxed atomic */
     /* By place: the writes that this node refused for the size limit. Relaxed atomics. */

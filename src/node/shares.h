@@ -26,6 +26,7 @@ enum share {
     SHARE_MONITOR_INBOX,
     SHARE_ETCD_REQUESTS,
     SHARE_SIEVES,
+    SHARE_READ_TIMES, /* of all keyspaces that evict */
     SHARE_KEPT,       /* see shares_keep() */
     SHARE_KEYS_REPLY, /* this and the next ones: of one command */
     SHARE_KEY_LISTS,

@@ -12,19 +12,21 @@
 #define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
 
 struct part {
-    uint64_t bytes, evictable_bytes;
+    uint64_t bytes, expiring_bytes;
     uint64_t granted_bytes; /* for eviction, by the rounds since the report */
     uint64_t fresh_until_us;
 };
 
 struct space {
     /* Atomics, which are read without the lock. */
-    uint64_t incarnation, bytes, evictable_bytes, evictions, evictions_here, known;
+    uint64_t incarnation, evictions, evictions_here, known;
+    uint64_t kept_bytes, evictable_bytes;    /* together the size */
     uint64_t wanted_until_us, asks_until_us; /* by any node; by this one */
 
     struct part *parts; /* one for a home, else by partition; NULL: it is not measured */
     unsigned count;
-    uint64_t round;
+    uint64_t round; /* this and `limit`: what `pace` is for */
+    struct size_limit limit;
     struct sizes_pace pace;
 };
 
@@ -75,8 +77,8 @@ struct keyspace_size sizes_of(const struct node *node, unsigned db)
     if (get(&s->incarnation) != node_keyspace(node, db))
         return size;
     size.known = get(&s->known);
-    size.bytes = get(&s->bytes);
     size.evictable_bytes = get(&s->evictable_bytes);
+    size.bytes = size.evictable_bytes + get(&s->kept_bytes);
     return size;
 }
 
@@ -103,7 +105,7 @@ uint64_t sizes_wanted(const struct node *node, uint64_t now_us)
 static void clear(struct space *s)
 {
     set(&s->known, false);
-    set(&s->bytes, 0);
+    set(&s->kept_bytes, 0);
     set(&s->evictable_bytes, 0);
     free(s->parts);
     s->parts = NULL;
@@ -114,6 +116,7 @@ void sizes_forget(struct node *node, unsigned db)
 {
     struct space *s = lock(node, db);
     clear(s);
+    set(&node->sizes_measured, node->sizes_measured & ~(UINT64_C(1) << db));
     set(&s->evictions, 0);
     set(&s->evictions_here, 0);
     unlock(node);
@@ -145,24 +148,24 @@ void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db
 }
 
 void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
-                      uint64_t evictable_bytes)
+                      uint64_t expiring_bytes)
 {
     buffer_append_u16(out, (uint16_t)partition);
     buffer_append_u64(out, bytes);
-    buffer_append_u64(out, evictable_bytes);
+    buffer_append_u64(out, expiring_bytes);
 }
 
 static void hear_part(struct space *s, struct reader *r, uint64_t now_us)
 {
     unsigned partition = reader_u16(r);
-    uint64_t bytes = reader_u64(r), evictable_bytes = reader_u64(r);
+    uint64_t bytes = reader_u64(r), expiring_bytes = reader_u64(r);
     if (s->count > 1 && partition >= s->count)
         return;
     struct part *p = &s->parts[s->count > 1 ? partition : 0];
-    if (bytes > PART_BYTES_MAX || evictable_bytes > bytes)
+    if (bytes > PART_BYTES_MAX || expiring_bytes > bytes)
         p->fresh_until_us = 0;
     else
-        *p = (struct part){bytes, evictable_bytes, 0, now_us + SIZES_FRESH_US};
+        *p = (struct part){bytes, expiring_bytes, 0, now_us + SIZES_FRESH_US};
 }
 
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us)
@@ -189,52 +192,65 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
 
 /* --- rounds --- */
 
+static uint64_t evictable(const struct space *s, const struct part *p)
+{
+    if (!size_limit_evicts(s->limit))
+        return 0;
+    return size_limit_is_volatile(s->limit) ? p->expiring_bytes : p->bytes;
+}
+
+static uint64_t ungranted(const struct space *s, const struct part *p)
+{
+    return evictable(s, p) > p->granted_bytes ? evictable(s, p) - p->granted_bytes : 0;
+}
+
 static void publish(struct space *s, uint64_t now_us)
 {
     uint64_t bytes = 0, evictable_bytes = 0;
     bool known = true;
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         bytes += p->bytes;
-        evictable_bytes += p->evictable_bytes;
+        evictable_bytes += evictable(s, p);
         known &= now_us < p->fresh_until_us;
     }
-    set(&s->bytes, bytes);
+    set(&s->kept_bytes, bytes - evictable_bytes);
     set(&s->evictable_bytes, evictable_bytes);
     set(&s->known, known);
 }
 
-static struct sizes_pace grant(struct space *s, uint64_t limit_bytes, uint64_t now_us)
+static struct sizes_pace grant(struct space *s, uint64_t now_us)
 {
     uint64_t bytes = 0, evictable_bytes = 0;
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         if (now_us >= p->fresh_until_us && !PLANTED(evict_by_stale_report))
             continue;
         bytes += p->bytes - p->granted_bytes;
-        evictable_bytes += p->evictable_bytes - p->granted_bytes;
+        evictable_bytes += ungranted(s, p);
     }
-    if (limit_bytes == 0 || bytes <= limit_bytes || evictable_bytes == 0)
+    if (bytes <= s->limit.bytes || evictable_bytes == 0)
         return (struct sizes_pace){0};
-    uint64_t due_bytes = (bytes - limit_bytes + EXCESS_PARTS - 1) / EXCESS_PARTS;
+    uint64_t due_bytes = (bytes - s->limit.bytes + EXCESS_PARTS - 1) / EXCESS_PARTS;
     due_bytes = due_bytes < evictable_bytes ? due_bytes : evictable_bytes;
     for (struct part *p = s->parts; p < s->parts + s->count; p++) {
-        unsigned __int128 left_bytes = p->evictable_bytes - p->granted_bytes;
+        unsigned __int128 share = (unsigned __int128)ungranted(s, p) * due_bytes;
         if (!PLANTED(evict_by_stale_report))
-            p->granted_bytes +=
-                (uint64_t)((left_bytes * due_bytes + evictable_bytes - 1) / evictable_bytes);
+            p->granted_bytes += (uint64_t)((share + evictable_bytes - 1) / evictable_bytes);
     }
     return (struct sizes_pace){due_bytes, evictable_bytes};
 }
 
-struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t limit_bytes,
-                              uint64_t now_us)
+struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)
 {
+    const struct size_limit limit = node->keyspaces.limit[db];
     struct space *s = lock(node, db);
     follow_incarnation(node, db, s);
-    publish(s, now_us);
-    if (now_us / SIZES_ROUND_US > s->round) {
+    if (now_us / SIZES_ROUND_US > s->round || !size_limit_equal(limit, s->limit)) {
         s->round = now_us / SIZES_ROUND_US;
-        s->pace = grant(s, limit_bytes, now_us);
+        s->limit = limit;
+        s->pace = grant(s, now_us);
     }
+    publish(s, now_us);
+    set(&node->sizes_measured, node->sizes_measured | UINT64_C(1) << db);
     struct sizes_pace pace = s->pace;
     unlock(node);
     return pace;

@@ -1,8 +1,8 @@
 /* The sizes of keyspaces with a limit, as this node knows them, and the pace of their eviction.
  *
- * Each shard reports the partitions that it leads to all nodes (route/size_limits.h). Each node adds
- * the reports up in rounds. A partition that is being counted, or whose report is older than
- * SIZES_FRESH_US, keeps its last value in the size, and counts as empty for eviction.
+ * Each shard reports the partitions that it leads to all nodes (command/upkeep/size_upkeep.h). Each
+ * node adds the reports up in rounds. A partition that is being counted, or whose report is older
+ * than SIZES_FRESH_US, keeps its last value in the size, and counts as empty for eviction.
  *
  * A round evicts a fifth of the excess. It expects all leaders to do their part, and lowers their
  * reports by that. So a report that is not renewed causes its excess to be evicted only once.
@@ -10,18 +10,17 @@
  * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
  *
  *   u8 format 9 | u8 db | u32 incarnation | u8 1: count it | u64 evictions since the last report
- *   | to the end: u16 partition | u64 bytes, all ones if unknown | u64 evictable bytes
+ *   | to the end: u16 partition | u64 bytes, all ones if unknown | u64 those of keys with a TTL
  *
  * Any thread may call these functions. */
 #pragma once
 
 #include "node/node.h"
 
-#define SIZES_KEY_BYTES 48 /* what a key weighs besides its name and value */
-#define SIZES_ROUND_US  100000
-#define SIZES_FRESH_US  3000000
-#define SIZES_WANT_US   10000000
-#define SIZES_UNKNOWN   UINT64_MAX
+#define SIZES_ROUND_US 100000
+#define SIZES_FRESH_US 3000000
+#define SIZES_WANT_US  10000000
+#define SIZES_UNKNOWN  UINT64_MAX
 
 struct keyspace_size {
     uint64_t bytes;
@@ -42,13 +41,24 @@ void sizes_want(struct node *node, unsigned db, uint64_t now_us);
 struct sizes *sizes_create(void);
 void sizes_free(struct sizes *s);
 
+static inline bool sizes_needed(const struct node *node, uint64_t now_us)
+{
+    return node->keyspaces.limited != 0 || now_us < metrics_read(&node->sizes_wanted_us);
+}
+
+/* Whether engine_weighs() may be true of some keyspace. */
+static inline bool sizes_measured(const struct node *node)
+{
+    return metrics_read(&node->sizes_measured) != 0;
+}
+
 /* The keyspaces that some node wants counted, a bit each. */
 uint64_t sizes_wanted(const struct node *node, uint64_t now_us);
 
 void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
                         uint64_t evictions, uint64_t now_us);
 void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
-                      uint64_t evictable_bytes);
+                      uint64_t expiring_bytes);
 /* Ignores anything but a report on a current incarnation. */
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us);
 
@@ -56,8 +66,7 @@ struct sizes_pace {
     uint64_t bytes;           /* to evict in this round, on all nodes together */
     uint64_t evictable_bytes; /* what they are taken from */
 };
-/* Begins a round if one is due, and returns the current one's pace. limit_bytes 0: no eviction. */
-struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t limit_bytes,
-                              uint64_t now_us);
+/* Begins a round if one is due, and returns the current one's pace. On a shard's thread. */
+struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us);
 /* The keyspace is no longer measured. */
 void sizes_forget(struct node *node, unsigned db);

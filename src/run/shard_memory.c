@@ -10,6 +10,7 @@
 #include "node/large.h"
 #include "run/server_private.h"
 #include "run/shard_thread.h"
+#include "store/engine_tally.h"
 
 #define WARN_EVERY_US   60000000
 #define LEND_US         60000000 /* flushes and compactions follow a write */
@@ -118,7 +119,8 @@ void shard_memory_check(struct shard_thread *t)
     const struct shard_thread_shared *shared = t->shared;
     struct shard_memory *m = &t->memory;
     m->check_us = t->shard->now_us + CHECK_US;
-    uint64_t own = tracking_bytes(t->front) + eval_bytes(t->front) + pubsub_exempt_bytes(t->front);
+    uint64_t own = tracking_bytes(t->front) + eval_bytes(t->front) + pubsub_exempt_bytes(t->front) +
+                   engine_weights_memory(t->shard->engine);
     atomic_store_explicit(&m->clients_bytes, own, memory_order_relaxed);
     uint64_t bytes = budget_memory(&shared->node->large.budget) + cold_copies_bytes(t) +
                      metrics_read(&shared->node->kept_bytes) +

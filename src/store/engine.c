@@ -155,7 +155,7 @@ int engine_peek(struct engine *e, const struct key *key, struct record *ret_reco
     return st;
 }
 
-int engine_get(struct engine *e, const struct key *key, struct record *ret_record)
+static inline int get(struct engine *e, const struct key *key, struct record *ret_record)
 {
     int st = table_read(e->table, key, ret_record);
     if (likely(st != ST_COLD))
@@ -165,6 +165,14 @@ int engine_get(struct engine *e, const struct key *key, struct record *ret_recor
         return ST_NOTFOUND;
     }
     return get_cold(e, key) == ST_COLD ? ST_COLD : table_read(e->table, key, ret_record);
+}
+
+int engine_get(struct engine *e, const struct key *key, struct record *ret_record)
+{
+    int st = get(e, key, ret_record);
+    if (engine_may_weigh(e, key->keyspace) && st == 0 && !(ret_record->flags & RECORD_TOMBSTONE))
+        engine_tally_read(e, key);
+    return st;
 }
 
 struct shared_bytes *engine_value_block(struct engine *e, const struct key *key, struct slice value)
@@ -225,10 +233,22 @@ static void on_replaced(void *ctx, const struct key *key, struct slice head,
     h->replaced(h, key, head, next);
 }
 
+static void on_replaced_weighed(void *ctx, const struct key *key, struct slice head,
+                                const struct record *next)
+{
+    struct engine *e = ctx;
+    engine_tally_replaced(e, key, head);
+    if (e->heads != NULL)
+        on_replaced(e->heads, key, head, next);
+}
+
 void engine_heads_watch(struct engine *e, struct engine_heads *h)
 {
     e->heads = h;
-    table_watch_typed(e->table, h != NULL ? on_replaced : NULL, h);
+    if (e->weighed != 0)
+        table_watch_typed(e->table, on_replaced_weighed, e);
+    else
+        table_watch_typed(e->table, h != NULL ? on_replaced : NULL, h);
 }
 
 void engine_put(struct engine *e, const struct key *key, const struct record *record)

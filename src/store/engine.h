@@ -174,6 +174,9 @@ struct engine_row {
     uint8_t type;       /* record_type() */
 };
 
+/* The weight of a typed record; 0: it is neither counted nor evicted. Runs on any thread. */
+typedef uint64_t engine_head_weight(struct slice key, struct slice value);
+
 /* A scan of live rows in order of key bytes: of one partition, or merged over all this shard's
  * partitions. It sees one point in time between engine_scan() and done: that of engine_scan(), or
  * of a later turn when an ordered index had to be built first. Asynchronous where the tier has
@@ -192,6 +195,7 @@ struct engine_scan {
     uint64_t limit_rows;  /* > 0 */
     uint64_t limit_bytes; /* ST_LIMIT when the rows found need more; the first is always let in */
     uint64_t now_ms;
+    engine_head_weight *weigh_head; /* NULL, or see store/engine_page.h */
     /* NULL, or asked at the point in time that is seen: what is live is judged by what it returns,
      * instead of by now_ms or the engine's own time, whichever is later. */
     uint64_t (*judge_ms)(struct engine_scan *scan);

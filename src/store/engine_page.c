@@ -5,13 +5,16 @@
 #include "base/status.h"
 #include "store/engine_scan.h"
 
+#define WEIGHED_READ_BYTES_MAX (4u << 20)
+#define WEIGHED_ROWS_BYTES_MAX (512u << 10)
+
 struct page {
     struct scan_impl *s;
     struct tier_iter *it; /* NULL: the tier has no rows of the partition */
     struct buffer start, end;
     struct scan_hot cold; /* the iterator's row */
     bool has_cold;
-    uint64_t dead, cold_dead;
+    uint64_t dead, cold_dead, cold_bytes;
 };
 
 static int cold_next(struct page *p)
@@ -26,7 +29,9 @@ static int cold_next(struct page *p)
         return st;
     struct slice key = slice_make(row.data + ROW_KEY_PREFIX_BYTES, row.len - ROW_KEY_PREFIX_BYTES);
     p->cold = (struct scan_hot){.row = {key, r.value, record_expiry(&r), record_type(&r)},
+                                .stamp = r.stamp,
                                 .live = record_live(&r, p->s->ask.now_ms)};
+    p->cold_bytes += value.len;
     p->cold_dead += !p->cold.live;
     return 0;
 }
@@ -47,11 +52,24 @@ static int cold_open(struct page *p)
     return st != 0 ? st : cold_next(p);
 }
 
+static int take_weighed(struct page *p, const struct scan_hot *next)
+{
+    struct scan_impl *s = p->s;
+    struct engine_row row = next->row;
+    const struct engine_row_weight w = {next->stamp,
+                                        row.type != 0 ? s->ask.weigh_head(row.key, row.value)
+                                                      : engine_key_weight(row.key, row.value.len)};
+    row.value = slice_make(&w, sizeof(w));
+    int st = scan_add(s, &row);
+    s->more |= p->cold_bytes > WEIGHED_READ_BYTES_MAX || s->bytes > WEIGHED_ROWS_BYTES_MAX;
+    return st == 0 && s->more ? ST_NOTFOUND : st;
+}
+
 /* ST_NOTFOUND: the page is complete. */
 static int take(struct page *p, const struct scan_hot *next)
 {
     if (next->live)
-        return scan_add(p->s, &next->row);
+        return p->s->ask.weigh_head != NULL ? take_weighed(p, next) : scan_add(p->s, &next->row);
     if (++p->dead < p->s->dead_max)
         return 0;
     int st = scan_add(p->s, &(struct engine_row){.key = next->row.key, .type = ENGINE_ROW_DEAD});

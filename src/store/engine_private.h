@@ -10,7 +10,7 @@
  *   engine_drop.c   keyspaces on their way out
  *   engine_reclaim.c  disk space after many deletes
  *   engine_count.c  how many keys are live
- *   engine_tally.c  how many of them a partition has
+ *   engine_tally.c  how many of them a partition has, and their weight
  *   engine_limit.c  limits of memory, and eviction
  *   engine_memory.c the table's next memory, and what it gives back
  *   engine_warm.c   rows of the tier come back into memory after a start
@@ -111,6 +111,7 @@ struct engine_keyspace {
     bool recounted;                   /* at least once, or about to be */
     struct list_head counts;          /* struct count_wait, for the next recount */
     struct engine_part_tally **parts; /* by partition; NULL: it was never counted */
+    struct engine_weights *weights;   /* NULL unless engine_weigh() */
     unsigned parts_count;
     bool asked;              /* by engine_count(), at least once */
     bool resolves;           /* `recount` reads only rows that were overwritten unread */
@@ -203,6 +204,7 @@ struct engine {
     struct engine_loads loads;
     struct tier *tier;
     struct table *table;
+    uint64_t weighed;          /* engine_may_weigh() */
     struct engine_part *parts; /* by partition; only the shard's are used */
     unsigned used;             /* those from here on have no rows and no history */
     uint64_t lsn, now_ms, expire_ms;
@@ -308,6 +310,12 @@ static inline struct engine_part *engine_part_use(struct engine *e, uint16_t par
     if (unlikely(partition >= e->used))
         e->used = partition + 1u;
     return &e->parts[partition];
+}
+
+/* A quick engine_weighs(), which is also true for some other keyspaces. */
+static inline bool engine_may_weigh(const struct engine *e, uint32_t keyspace)
+{
+    return unlikely(e->weighed != 0) && (e->weighed >> keyspace % 64 & 1);
 }
 
 static inline bool engine_unflushed(const struct engine *e)
@@ -459,7 +467,10 @@ void engine_installs_start(struct engine *e); /* the one that waits for the end 
 void engine_scans_turn(struct engine *e);
 void engine_scans_done(struct engine *e);
 
-void engine_tally_put(struct engine_part_tally *t, struct slice key,
+void engine_tally_put(struct engine_part_tally *p, struct slice key,
                       const struct table_before *before,
-                      const struct record *after); /* t may be NULL */
+                      const struct record *after); /* p may be NULL */
+/* Before that, if the put replaces a typed record. */
+void engine_tally_replaced(struct engine *e, const struct key *key, struct slice head);
+void engine_tally_read(struct engine *e, const struct key *key);
 void engine_tallies_free(struct engine_keyspace *k);

@@ -106,6 +106,7 @@ static void hot_push(struct scan_impl *s, const struct hot_source *h, uint64_t *
     bool lives = record_live(r, s->ask.now_ms);
     *hot = (struct scan_hot){
         .row = {h->source.key, r->value, record_expiry(r), record_type(r)},
+        .stamp = r->stamp,
         .live = lives && !(s->ask.strings_only && record_typed(r)),
     };
     *live += hot->live;

@@ -12,6 +12,7 @@
 
 struct scan_hot {
     struct engine_row row;
+    uint64_t stamp;
     bool live; /* and asked for */
 };
 

@@ -159,6 +159,8 @@ static struct table_before row_before(const struct row *r)
     return (struct table_before){
         .known = TABLE_LIVE,
         .expiry_told = (r->meta & ROW_TOLD) != 0,
+        .typed = (r->flags & RECORD_TYPED) != 0,
+        .stamp = r->stamp,
         .value_bytes = r->value_len,
         .expire_ms = row_expire_ms(r),
     };

@@ -75,9 +75,11 @@ enum table_known {
 /* What the table held under a key before a change. */
 struct table_before {
     enum table_known known;
-    bool expiry_told;     /* table_expire() has reported this record already */
-    uint32_t value_bytes; /* of a live one */
-    uint64_t expire_ms;   /* of a live one; 0: none */
+    bool expiry_told; /* table_expire() has reported this record already */
+    bool typed;       /* this and the rest: of a live one */
+    uint32_t value_bytes;
+    uint64_t expire_ms; /* 0: none */
+    uint64_t stamp;
 };
 
 /* Copies the record in; its slices may point at what table_find() returned. */

@@ -150,7 +150,7 @@ static void alone_reach(struct overlay_rows *rows, unsigned db, const struct key
 {
     struct call *c = rows->outer;
     if (shard_reach(rows, node_shard_index(c->node, key->partition)) &&
-        unlikely(c->node->keyspaces.histories != 0) && !history_resident(c, key)) {
+        history_resident_needed(c->node) && !history_resident(c, key)) {
         rows->missed = true;
         rows->found |= c->found_more;
     }

@@ -11,9 +11,11 @@
 #include "cluster/cluster_view.h"
 #include "command/front_state.h"
 #include "command/upkeep/history_upkeep.h"
+#include "command/upkeep/size_upkeep.h"
 #include "group/groups.h"
 #include "machine/machine.h"
 #include "machine/sweep_step.h"
+#include "node/sizes.h"
 #include "store/cold_rows.h"
 
 /* objects swept concurrently, since in a cluster each step is a commit */
@@ -78,6 +80,7 @@ struct sweep {
     struct shard *shard;
     struct engine_heads heads;
     struct field_expiry *fields; /* NULL until the node may have field TTLs */
+    struct size_upkeep *sizes;   /* NULL until a keyspace is to be measured */
     struct env_timer timer;
     uint64_t rest_until_us;
     struct queued *queue; /* a ring buffer; NULL until first used */
@@ -562,6 +565,10 @@ static void turn_end(struct front *f)
     if (unlikely(f->sweep == NULL))
         f->sweep = sweep_create(f);
     struct sweep *x = f->sweep;
+    if (unlikely(sizes_needed(f->node, f->shard->now_us)) && x->sizes == NULL)
+        x->sizes = size_upkeep_create(f);
+    if (unlikely(x->sizes != NULL) && !f->draining)
+        size_upkeep_turn_end(x->sizes);
     if (likely(!node_upgraded(f->node)) || f->draining)
         return;
     history_upkeep_turn_end(f);
@@ -592,6 +599,7 @@ static void sweep_free(struct front *f)
     if (x == NULL)
         return;
     history_upkeep_free(f);
+    size_upkeep_free(x->sizes);
     if (x->fields != NULL)
         f->group->field_expiry->free(x->fields);
     engine_heads_watch(f->shard->engine, NULL);

@@ -1,0 +1,192 @@
+#include "command/upkeep/eviction.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "command/upkeep/victims.h"
+#include "store/engine_page.h"
+#include "store/engine_tally.h"
+
+#define SAMPLES         256
+#define OLDEST_PART     3
+#define PAGE_ROWS_MIN   16
+#define PAGE_ROWS_MAX   1024
+#define BARREN_LAPS_MAX 3 /* then all keys are in constant use, and any may go */
+#define LAST_KEY_ROUNDS 3 /* until an excess of less than a key is evicted, on average */
+
+struct eviction {
+    const struct weighed *of;
+    struct victims victims;
+    struct weighed_walk hand;
+    bool has_page, page_failed;
+    bool found;           /* the last page had a victim */
+    unsigned barren_laps; /* ended since the last victim */
+    int64_t due_bytes;    /* left of this round */
+    uint64_t mean_bytes;
+    uint64_t cutoff_ms; /* keys that were last used by then go */
+    uint64_t spared;    /* keys in this lap, of which `samples` is a reservoir */
+    uint64_t samples[SAMPLES];
+    bool visited[]; /* for each place: since this shard leads it */
+};
+
+/* --- laps --- */
+
+static void sample(struct eviction *x, uint64_t used_ms)
+{
+    uint64_t at = x->spared < SAMPLES ? x->spared : prng_below(&x->of->shard->prng, x->spared + 1);
+    if (at < SAMPLES)
+        x->samples[at] = used_ms;
+    x->spared++;
+}
+
+static int by_time(const void *a, const void *b)
+{
+    uint64_t first = *(const uint64_t *)a, second = *(const uint64_t *)b;
+    return (first > second) - (first < second);
+}
+
+static void lap_end(struct eviction *x)
+{
+    size_t count = x->spared < SAMPLES ? x->spared : SAMPLES;
+    qsort(x->samples, count, sizeof(x->samples[0]), by_time);
+    x->cutoff_ms = count > 0 ? x->samples[(count - 1) / OLDEST_PART] : 0;
+    x->spared = 0;
+    x->hand.at = 0;
+    if (++x->barren_laps > BARREN_LAPS_MAX) { /* nothing can be evicted */
+        x->barren_laps = 0;
+        x->due_bytes = 0;
+    }
+}
+
+static void place_end(struct eviction *x, bool visited)
+{
+    engine_scan_free(&x->hand.scan);
+    x->hand.begun = false;
+    x->visited[x->hand.at++] = visited;
+}
+
+/* --- pages --- */
+
+static void on_page(struct engine_scan *scan, int st)
+{
+    struct eviction *x = container_of(scan, struct eviction, hand.scan);
+    x->hand.waits = false;
+    x->has_page = true;
+    x->page_failed = st != 0; /* the cold tier has reported the error */
+}
+
+static void judge_row(struct eviction *x, const struct read_times *reads,
+                      const struct engine_row *row)
+{
+    const struct weighed *w = x->of;
+    const struct node *node = w->shard->node;
+    const struct engine_row_weight weight = engine_row_weight(row);
+    if (weight.bytes == 0 ||
+        (row->expire_ms == 0 && size_limit_is_volatile(node->keyspaces.limit[w->db])))
+        return;
+    uint64_t read_ms = read_times_get(reads, key_hash(node->hash_seed, w->incarnation, row->key));
+    uint64_t written_ms = hlc_wall_ms(weight.stamp);
+    uint64_t used_ms = read_ms > written_ms ? read_ms : written_ms;
+    if (!x->visited[x->hand.at] || (used_ms > x->cutoff_ms && x->barren_laps < BARREN_LAPS_MAX)) {
+        sample(x, used_ms);
+        return;
+    }
+    victims_add(&x->victims, x->hand.at, row->key, weight);
+    x->due_bytes -= (int64_t)weight.bytes;
+    x->found = true;
+}
+
+static void judge_page(struct eviction *x, const struct read_times *reads)
+{
+    uint64_t n = 0;
+    x->found = false;
+    while (n < x->hand.scan.row_count && x->due_bytes > 0)
+        judge_row(x, reads, &x->hand.scan.rows[n++]);
+    if (x->found)
+        x->barren_laps = 0;
+    if (!weighed_walk_on(&x->hand, n))
+        place_end(x, true);
+}
+
+/* Rows behind the round's last victim would be read again. */
+static uint64_t page_rows(const struct eviction *x)
+{
+    uint64_t rows = x->found ? 2 * (uint64_t)x->due_bytes / x->mean_bytes * OLDEST_PART
+                             : 2 * x->hand.scan.limit_rows;
+    return rows < PAGE_ROWS_MIN ? PAGE_ROWS_MIN : rows > PAGE_ROWS_MAX ? PAGE_ROWS_MAX : rows;
+}
+
+/* A lap waits for its victims, or the next one would choose them again. */
+bool eviction_is_ready(const struct eviction *x)
+{
+    if (x == NULL)
+        return false;
+    bool may_move =
+        x->hand.at < x->of->count ? !victims_are_many(&x->victims) : x->victims.bytes == 0;
+    return x->has_page || (x->due_bytes > 0 && !x->hand.waits && may_move);
+}
+
+void eviction_step(struct eviction *x)
+{
+    const struct weighed *w = x->of;
+    struct engine *e = w->shard->engine;
+    if (x->hand.at == w->count) {
+        lap_end(x);
+        return;
+    }
+    const struct weight_sum *sum =
+        engine_tally_weight(e, w->incarnation, weighed_place(w, x->hand.at), w->shard->now_ms);
+    bool has_page = x->has_page;
+    x->has_page = false;
+    if (sum == NULL || !weighed_leads(w, x->hand.at) || (has_page && x->page_failed))
+        place_end(x, false);
+    else if (sum->lasting.keys + sum->expiring.keys == 0)
+        place_end(x, true);
+    else if (has_page)
+        judge_page(x, engine_read_times(e, w->incarnation));
+    else
+        weighed_walk_scan(w, &x->hand, page_rows(x));
+}
+
+/* --- rounds --- */
+
+void eviction_round(struct eviction *x, struct sizes_pace pace, struct weight_total led)
+{
+    victims_give_up(&x->victims);
+    x->due_bytes = 0;
+    if (pace.bytes == 0 || led.keys == 0 || !victims_may_go(x->of))
+        return;
+    x->mean_bytes = led.bytes / led.keys + 1;
+    uint64_t all_bytes = pace.bytes + x->mean_bytes / LAST_KEY_ROUNDS;
+    uint64_t bytes = all_bytes;
+    if (led.bytes < pace.evictable_bytes)
+        bytes = (uint64_t)((unsigned __int128)all_bytes * led.bytes / pace.evictable_bytes) + 1;
+    /* A part of a key is a chance. Else each shard would evict a key for the smallest excess. */
+    if (prng_below(&x->of->shard->prng, x->mean_bytes) < bytes)
+        x->due_bytes = (int64_t)bytes - (int64_t)x->victims.bytes;
+}
+
+uint64_t eviction_take_count(struct eviction *x)
+{
+    uint64_t count = x->victims.evicted;
+    x->victims.evicted = 0;
+    return count;
+}
+
+struct eviction *eviction_create(const struct weighed *w)
+{
+    struct eviction *x = mem_zalloc(sizeof(*x) + w->count * sizeof(x->visited[0]));
+    x->of = w;
+    x->hand.scan.done = on_page;
+    victims_init(&x->victims, w);
+    return x;
+}
+
+void eviction_free(struct eviction *x)
+{
+    if (x == NULL)
+        return;
+    victims_done(&x->victims);
+    weighed_walk_done(&x->hand);
+    free(x);
+}
