@@ -36,9 +36,9 @@ int keyspace_find_alone(struct call *c)
 /* Refuses an option that is given twice, since it is ambiguous. */
 static bool is_repeated(struct call *c, int i, unsigned *inout_given)
 {
-    static const char *const names[] = {"REPLICAS", "MODE",       "TTL",   "TOGETHER", "READ",
-                                        "WRITE",    "PARTITIONS", "FLUSH", "DB",       "SIBLINGS",
-                                        "HISTORY",  "ONLINE",     "ATOMIC"};
+    static const char *const names[] = {
+        "REPLICAS", "MODE",     "TTL",     "TOGETHER", "READ",   "WRITE",   "PARTITIONS", "FLUSH",
+        "DB",       "SIBLINGS", "HISTORY", "ONLINE",   "ATOMIC", "MAXSIZE", "POLICY",     "FORCE"};
     for (unsigned n = 0; n < ARRAY_SIZE(names); n++) {
         if (!call_arg_is(c, i, names[n]))
             continue;
@@ -91,6 +91,32 @@ static bool parse_atomic(struct call *c, int i, struct keyspace_options *o)
     return false;
 }
 
+static bool parse_maxsize(struct call *c, int i, struct keyspace_options *o)
+{
+    o->has_maxsize = true;
+    if (number_parse_bytes(call_arg(c, i), &o->limit.bytes) == 0 &&
+        o->limit.bytes <= SIZE_LIMIT_BYTES_MAX)
+        return true;
+    reply_error(c, "ERR MAXSIZE is a size such as 500mb or 20gb, 0 for none, %" PRIu64 "gb at most",
+                SIZE_LIMIT_BYTES_MAX >> 30);
+    return false;
+}
+
+static bool parse_policy(struct call *c, int i, struct keyspace_options *o)
+{
+    o->has_policy = true;
+    for (o->limit.policy = 0; o->limit.policy < SIZE_POLICIES; o->limit.policy++)
+        if (call_arg_is(c, i, size_policy_name(o->limit.policy)))
+            return true;
+    if (call_arg_is(c, i, "volatile-ttl"))
+        reply_error(c, "ERR POLICY volatile-ttl is not supported, as keys are evicted by their "
+                       "use: take volatile-lru");
+    else
+        reply_error(c, "ERR POLICY is noeviction, allkeys-lru, allkeys-lfu, allkeys-random, "
+                       "volatile-lru, volatile-lfu or volatile-random");
+    return false;
+}
+
 bool keyspace_options_parse(struct call *c, struct keyspace_options *o)
 {
     unsigned given = 0;
@@ -131,6 +157,14 @@ bool keyspace_options_parse(struct call *c, struct keyspace_options *o)
         } else if (more && call_arg_is(c, i, "db")) {
             if (!parse_number(c, ++i, o))
                 return false;
+        } else if (more && call_arg_is(c, i, "maxsize")) {
+            if (!parse_maxsize(c, ++i, o))
+                return false;
+        } else if (more && call_arg_is(c, i, "policy")) {
+            if (!parse_policy(c, ++i, o))
+                return false;
+        } else if (call_arg_is(c, i, "force")) {
+            o->force = true;
         } else if (call_arg_is(c, i, "flush")) {
             o->flush = true;
         } else if (call_arg_is(c, i, "atomic")) {
@@ -164,11 +198,28 @@ uint64_t keyspace_ttl_ms(const struct keyspace_options *o, uint64_t otherwise)
     return o->ttl_s < 0 ? otherwise : (uint64_t)o->ttl_s * 1000;
 }
 
+static bool limit_combines(struct call *c, const struct keyspace_options *o, bool alter)
+{
+    int words = 2 * (o->has_maxsize + o->has_policy);
+    if (o->force && (!alter || words == 0))
+        reply_syntax_error(c);
+    else if (alter && words > 0 && c->argc != 3 + words + o->force)
+        reply_error(c, "ERR MAXSIZE and POLICY can't be changed together with other options: use "
+                       "two commands");
+    else if (o->limit.bytes != 0 && o->quorum)
+        reply_error(c, QUORUM_MAXSIZE_TEXT);
+    else
+        return true;
+    return false;
+}
+
 bool keyspace_options_take(struct call *c, struct keyspace_options *o)
 {
     bool alter = c->command->does == DO_keyspace_alter;
-    if (!keyspace_options_parse(c, o))
+    if (!keyspace_options_parse(c, o) || !limit_combines(c, o, alter))
         return false;
+    if (alter && (o->has_maxsize || o->has_policy))
+        return true;
     if (o->siblings && alter) {
         reply_error(c, "ERR SIBLINGS is fixed when a keyspace is created: create another one, and "
                        "copy with torc export and torc import");

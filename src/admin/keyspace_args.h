@@ -7,6 +7,8 @@
 
 #define QUORUM_HISTORY_TEXT "NEEDSTRONG HISTORY is for strong keyspaces, not for MODE quorum"
 #define QUORUM_ATOMIC_TEXT  "NEEDSTRONG ATOMIC is for strong keyspaces, not for MODE quorum"
+#define QUORUM_MAXSIZE_TEXT \
+    "NEEDSTRONG MAXSIZE is for strong keyspaces. With MODE quorum, give the keys a TTL"
 #define REHOME_HISTORY_TEXT \
     "ERR PARTITIONS can't be changed while the keyspace has a history: set HISTORY 0 first"
 
@@ -20,6 +22,8 @@ struct keyspace_options {
     uint16_t number; /* 0: none */
     bool siblings;
     bool has_atomic, atomic; /* ATOMIC was given; its value */
+    bool has_maxsize, has_policy, force;
+    struct size_limit limit; /* 0 where it is not given */
 };
 
 const struct cluster_keyspace *keyspace_find(struct call *c, const struct cluster_view *view);

@@ -2,6 +2,7 @@
  * which changes while all shards are held. keyspace_cluster.c does the same in a cluster. */
 #include "admin/keyspace_args.h"
 #include "admin/keyspace_cluster.h"
+#include "admin/keyspace_limit.h"
 #include "base/number.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
@@ -99,6 +100,28 @@ static void history_alone(struct call *c, unsigned db, const struct keyspace_opt
     reply_ok(c);
 }
 
+/* A limit upgrades the directory, so the ids must leave room for those of trees. */
+static bool limit_fits_alone(struct call *c, struct size_limit limit, bool history)
+{
+    if (limit.bytes == 0 || c->node->keyspaces.next_id + UINT64_C(1) <= ROW_KEYSPACE_IDS)
+        return keyspace_limit_fits(c, limit, history);
+    reply_error(c, IDS_TEXT);
+    return false;
+}
+
+static void limit_alone(struct call *c, unsigned db, const struct keyspace_options *o)
+{
+    const struct size_limit old = c->node->keyspaces.limit[db],
+                            limit = keyspace_limit_after(o, old);
+    if (!limit_fits_alone(c, limit, c->node->keyspaces.history[db] != 0) ||
+        !keyspace_limit_confirmed(c, db, o, old))
+        return;
+    if (!size_limit_equal(limit, old))
+        node_space_limit(c->node, c->shard, db, limit);
+    c->gate = c->shard->turn;
+    reply_ok(c);
+}
+
 void cmd_keyspace_create(struct call *c)
 {
     if (c->front->clustered) {
@@ -107,7 +130,8 @@ void cmd_keyspace_create(struct call *c)
     }
     struct keyspace_options o;
     if (!options_alone(c, &o) || !keyspace_name_allowed(c) || !name_is_free(c) ||
-        !number_is_free(c, -1, o.number) || !ids_left(c) || !history_fits_alone(c, &o))
+        !number_is_free(c, -1, o.number) || !ids_left(c) || !history_fits_alone(c, &o) ||
+        !limit_fits_alone(c, o.limit, o.history_s > 0))
         return;
     uint16_t home = o.one ? node_home_choose(c->node) : SLOT_NO_HOME;
     if (node_space_create(c->node, c->shard, call_arg(c, 2), keyspace_ttl_ms(&o, 0), home,
@@ -115,7 +139,10 @@ void cmd_keyspace_create(struct call *c)
         reply_error(c, "ERR there are %u keyspaces already", NODE_SPACES);
         return;
     }
-    history_alone(c, (unsigned)node_space_find(c->node, call_arg(c, 2)), &o);
+    unsigned db = (unsigned)node_space_find(c->node, call_arg(c, 2));
+    if (o.limit.bytes != 0)
+        node_space_limit(c->node, c->shard, db, o.limit);
+    history_alone(c, db, &o);
 }
 
 /* If a shard does not know its number of keys, they are counted once and the command runs again. */
@@ -189,8 +216,13 @@ void cmd_keyspace_alter(struct call *c)
         renumber_alone(c, (unsigned)db, &o);
         return;
     }
+    if (o.has_maxsize || o.has_policy) {
+        limit_alone(c, (unsigned)db, &o);
+        return;
+    }
     if (o.history_s >= 0) {
-        if (history_fits_alone(c, &o))
+        if (keyspace_limit_fits(c, c->node->keyspaces.limit[db], o.history_s > 0) &&
+            history_fits_alone(c, &o))
             history_alone(c, (unsigned)db, &o);
         return;
     }

@@ -2,6 +2,7 @@
 
 #include "admin/cluster_change.h"
 #include "admin/keyspace_args.h"
+#include "admin/keyspace_limit.h"
 #include "admin/keyspace_online.h"
 #include "base/plural.h"
 #include "call/handlers.h"
@@ -41,7 +42,7 @@ static void history_in_cluster(struct call *c, const struct cluster_keyspace *k,
     const struct cluster_state *s = c->shard->view->state;
     if (o->history_s == 0 && !(cluster_state_features(s) >> WIRE_FEATURE_HISTORY & 1))
         reply_ok(c); /* no history ever existed, and older members do not know the command */
-    else if (cluster_changeable(c))
+    else if (keyspace_limit_fits(c, k->limit, o->history_s > 0) && cluster_changeable(c))
         c->front->group->relay->history(c, k, (uint32_t)o->history_s);
 }
 
@@ -103,11 +104,58 @@ static void atomic_in_cluster(struct call *c, const struct cluster_keyspace *k, 
         switch_on(c, WIRE_FEATURE_RESHARD, atomic_behind_feature);
 }
 
-static cluster_then_fn *behind_create(const struct keyspace_options *o)
+static cluster_then_fn *behind_limit(const struct keyspace_options *o)
 {
     if (o->atomic)
         return atomic_behind_create;
     return o->history_s > 0 ? history_behind_create : NULL;
+}
+
+static void limit_behind_feature(struct call *c, const struct cluster_result *result)
+{
+    const struct cluster_keyspace *k =
+        cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
+    struct keyspace_options o;
+    CHECK(keyspace_options_parse(c, &o)); /* already validated */
+    if (result->st < 0 && result->st != ST_EXISTS) {
+        cluster_reply_refusal(c, 0, result);
+    } else if (k == NULL) {
+        reply_error(c, "UNCERTAIN MAXSIZE was not set, as this node does not find the keyspace: "
+                       "check KEYSPACE INFO, and run KEYSPACE ALTER");
+    } else {
+        const struct size_limit limit = keyspace_limit_after(&o, k->limit);
+        const struct cluster_command command = {
+            .code = CLUSTER_MAXSIZE,
+            .maxsize = {.keyspace = k->id,
+                        .epoch = k->epoch,
+                        .bytes = limit.bytes,
+                        .policy = limit.policy},
+        };
+        cluster_change(c, &command, behind_limit(&o));
+    }
+}
+
+static void limit_behind_create(struct call *c, const struct cluster_result *result)
+{
+    switch_on(c, WIRE_FEATURE_MAXSIZE, limit_behind_feature);
+}
+
+static void limit_in_cluster(struct call *c, const struct cluster_keyspace *k,
+                             const struct keyspace_options *o)
+{
+    const struct cluster_state *s = c->shard->view->state;
+    const struct size_limit limit = keyspace_limit_after(o, k->limit);
+    if (cluster_state_is_quorum(s, k->layer))
+        reply_error(c, QUORUM_MAXSIZE_TEXT);
+    else if (!keyspace_limit_fits(c, limit, k->history != 0) || !cluster_changeable(c) ||
+             !keyspace_limit_confirmed(c, k->place, o, k->limit))
+        return;
+    else if (cluster_state_features(s) >> WIRE_FEATURE_MAXSIZE & 1)
+        limit_behind_feature(c, &(struct cluster_result){0});
+    else if (limit.bytes != 0)
+        switch_on(c, WIRE_FEATURE_MAXSIZE, limit_behind_feature);
+    else
+        reply_ok(c); /* no limit ever existed, and older members do not know the command */
 }
 
 static struct cluster_command create_with_home(const struct call *c,
@@ -185,7 +233,7 @@ static struct cluster_command create_command(const struct call *c, const struct 
 static void create(struct call *c, const struct keyspace_options *o)
 {
     const struct cluster_command command = create_command(c, o);
-    cluster_change(c, &command, behind_create(o));
+    cluster_change(c, &command, o->limit.bytes != 0 ? limit_behind_create : behind_limit(o));
 }
 
 static void create_behind_feature(struct call *c, const struct cluster_result *result)
@@ -282,6 +330,10 @@ static void alter_in_cluster(struct call *c, const struct cluster_view *view,
     }
     if (o->numbered) {
         renumber_in_cluster(c, k, o);
+        return;
+    }
+    if (o->has_maxsize || o->has_policy) {
+        limit_in_cluster(c, k, o);
         return;
     }
     if (o->has_atomic) {
@@ -422,7 +474,8 @@ static bool is_worth_features(struct call *c, const struct cluster_view *view, u
 static bool may_create(struct call *c, const struct cluster_view *view,
                        const struct keyspace_options *o)
 {
-    if (!keyspace_name_allowed(c) || (o->quorum && !cluster_quorum_allowed(c)))
+    if (!keyspace_name_allowed(c) || !keyspace_limit_fits(c, o->limit, o->history_s > 0) ||
+        (o->quorum && !cluster_quorum_allowed(c)))
         return false;
     const struct cluster_command command = create_command(c, o);
     uint64_t features = (uint64_t)o->siblings << WIRE_FEATURE_SIBLINGS |
@@ -442,6 +495,8 @@ static bool may_begin(struct call *c, const struct cluster_view *view,
         result.st = cluster_feature_check(view->state, WIRE_FEATURE_HISTORY, &result);
     if (o->atomic && result.st == 0)
         result.st = cluster_feature_check(view->state, WIRE_FEATURE_RESHARD, &result);
+    if (o->limit.bytes != 0 && result.st == 0)
+        result.st = cluster_feature_check(view->state, WIRE_FEATURE_MAXSIZE, &result);
     if (result.st != 0) {
         cluster_reply_refusal(c, 0, &result);
         return false;

@@ -7,11 +7,13 @@
 #include "cluster/cluster_reshard_report.h"
 #include "command/admin.h"
 #include "command/pending.h"
+#include "node/sizes.h"
 
 struct info {
     const char *name;
     uint64_t id, incarnation, ttl_ms;
-    unsigned wanted, possible;
+    unsigned db, wanted, possible;
+    struct size_limit limit;
     uint32_t history_s;
     uint16_t home, number;
     bool atomic;
@@ -34,6 +36,8 @@ static struct info of_node(const struct node *node, unsigned db, char number[4])
                          .home = k->home[db],
                          .number = k->number[db],
                          .history_s = k->history_seconds[db],
+                         .db = db,
+                         .limit = k->limit[db],
                          .wanted = 1,
                          .possible = 1};
 }
@@ -49,6 +53,8 @@ static struct info of_cluster(const struct cluster_view *view, const struct clus
                          .number = k->number,
                          .atomic = k->atomic,
                          .history_s = k->history_seconds,
+                         .db = k->place,
+                         .limit = k->limit,
                          .wanted = layer == NULL ? 0 : layer->replicas,
                          .possible = cluster_look_wanted(view, k->layer),
                          .numbers = cluster_numbers(view->state, k),
@@ -65,11 +71,12 @@ static void reply_number(struct call *c, const char *name, unsigned number)
         reply_null(c);
 }
 
-/* Only a keyspace with a given number, siblings, ATOMIC, a history or a home has these fields. */
+/* Only a keyspace with a given number, siblings, ATOMIC, a history, a limit or a home has these
+ * fields. */
 static unsigned optional_fields(const struct info *info)
 {
     return (info->number != 0) + info->numbers.siblings + info->atomic + (info->history_s != 0) +
-           (info->home != SLOT_NO_HOME ? 2 : 0);
+           (info->limit.bytes != 0 ? 2 : 0) + (info->home != SLOT_NO_HOME ? 2 : 0);
 }
 
 static void reply_optional(struct call *c, const struct info *info)
@@ -82,6 +89,10 @@ static void reply_optional(struct call *c, const struct info *info)
         reply_field_int(c, "atomic", 1);
     if (info->history_s != 0)
         reply_field_int(c, "history", info->history_s);
+    if (info->limit.bytes != 0) {
+        reply_field_int(c, "maxsize", (int64_t)info->limit.bytes);
+        reply_field(c, "policy", size_policy_name(info->limit.policy));
+    }
     if (info->home == SLOT_NO_HOME)
         return;
     reply_field_int(c, "partitions", 1);
@@ -160,10 +171,20 @@ void cmd_keyspace_list(struct call *c)
     }
 }
 
+static void reply_size(struct call *c, unsigned db)
+{
+    const struct keyspace_size size = sizes_of(c->node, db);
+    reply_field_int(c, "size", (int64_t)size.bytes);
+    reply_field_int(c, "size_known", size.known);
+    reply_field_int(c, "evicted_keys", (int64_t)size.evictions);
+    reply_field_int(c, "refused_writes", (int64_t)metrics_read(&c->node->size_refusals[db]));
+}
+
 static void reply_info(struct call *c, const struct info *info, uint64_t keys)
 {
     bool quorum = info->numbers.replicas != 0;
-    reply_map(c, (quorum ? 11 : 8) + optional_fields(info) + spreading_fields(info->spreading));
+    reply_map(c, (quorum ? 11 : 8) + (info->limit.bytes != 0 ? 4 : 0) + optional_fields(info) +
+                     spreading_fields(info->spreading));
     reply_field(c, "name", info->name);
     reply_field_int(c, "id", (int64_t)info->id);
     reply_field_int(c, "incarnation", (int64_t)info->incarnation);
@@ -173,6 +194,8 @@ static void reply_info(struct call *c, const struct info *info, uint64_t keys)
     reply_field_int(c, "ttl", (int64_t)info->ttl_ms / 1000);
     reply_field_int(c, "keys", (int64_t)keys);
     reply_optional(c, info);
+    if (info->limit.bytes != 0)
+        reply_size(c, info->db);
     reply_spreading(c, info->spreading);
     if (!quorum)
         return;

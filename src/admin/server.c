@@ -83,6 +83,11 @@ void cmd_swapdb(struct call *c)
             c, "ERR a keyspace with a HISTORY can't be swapped, as its readers would miss that");
         return;
     }
+    if (a != b && !node_may_swap(c->node, a, b)) {
+        reply_error(c,
+                    "ERR keyspaces can be swapped only if they have the same MAXSIZE and POLICY");
+        return;
+    }
     if (a != b) {
         watch_before_change(c, a, b);
         watch_before_change(c, b, a);

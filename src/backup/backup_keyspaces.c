@@ -76,6 +76,8 @@ void backup_keyspace_describe(const struct backup_target_keyspace *kind, struct 
         buffer_printf(out, " HISTORY %" PRIu64, kind->history_s);
     if (kind->atomic)
         buffer_append_str(out, " ATOMIC yes");
+    if (kind->limit.bytes != 0)
+        buffer_printf(out, " MAXSIZE %" PRIu64 " POLICY %s", kind->limit.bytes, kind->limit.policy);
 }
 
 void backup_keyspace_tell_fit(const struct backup_target *t, const struct backup_keyspace *k,
@@ -216,12 +218,14 @@ int backup_keyspace_set_number(struct client *client, const char *name, unsigned
     return st;
 }
 
+/* policy: NULL, except with MAXSIZE. */
 static int set_or_warn(struct client *client, const char *name, const char *option,
-                       const char *value, struct failure *failure)
+                       const char *value, const char *policy, struct failure *failure)
 {
     struct resp_reply reply;
-    int st = client_call_words(client, failure, &reply, 5,
-                               (const char *[]){"KEYSPACE", "ALTER", name, option, value});
+    int st = client_call_words(
+        client, failure, &reply, policy != NULL ? 8 : 5,
+        (const char *[]){"KEYSPACE", "ALTER", name, option, value, "POLICY", policy, "FORCE"});
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)
@@ -238,12 +242,20 @@ int backup_keyspace_set_history(struct client *client, const char *name, uint64_
 {
     char digits[NUMBER_BYTES];
     snprintf(digits, sizeof(digits), "%" PRIu64, seconds);
-    return set_or_warn(client, name, "HISTORY", digits, failure);
+    return set_or_warn(client, name, "HISTORY", digits, NULL, failure);
 }
 
 int backup_keyspace_set_atomic(struct client *client, const char *name, struct failure *failure)
 {
-    return set_or_warn(client, name, "ATOMIC", "yes", failure);
+    return set_or_warn(client, name, "ATOMIC", "yes", NULL, failure);
+}
+
+int backup_keyspace_set_limit(struct client *client, const char *name,
+                              const struct backup_limit *limit, struct failure *failure)
+{
+    char digits[NUMBER_BYTES];
+    snprintf(digits, sizeof(digits), "%" PRIu64, limit->bytes);
+    return set_or_warn(client, name, "MAXSIZE", digits, limit->policy, failure);
 }
 
 /* --- existing keys --- */

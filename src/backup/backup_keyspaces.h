@@ -34,6 +34,9 @@ int backup_keyspace_set_history(struct client *client, const char *name, uint64_
                                 struct failure *failure);
 /* Sets ATOMIC. A refusal, as by a standalone server, is only a warning. */
 int backup_keyspace_set_atomic(struct client *client, const char *name, struct failure *failure);
+/* Sets MAXSIZE and POLICY, even if that evicts keys. A refusal is only a warning. */
+int backup_keyspace_set_limit(struct client *client, const char *name,
+                              const struct backup_limit *limit, struct failure *failure);
 
 /* ST_EXISTS: the target holds keys of the selection. May change the keyspace that `client` uses. */
 int backup_keyspaces_check_empty(struct client *client, const struct backup_selection *s,

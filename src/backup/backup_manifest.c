@@ -160,6 +160,10 @@ static json_t *keyspace_json(const struct backup_keyspace *k)
         json_object_set_new(o, "atomic", number(1));
     if (k->history_s != 0)
         json_object_set_new(o, "history", number(k->history_s));
+    if (k->limit.bytes != 0) {
+        json_object_set_new(o, "maxsize", number(k->limit.bytes));
+        json_object_set_new(o, "policy", json_string(k->limit.policy));
+    }
     if (k->field_ttls)
         json_object_set_new(o, "field_ttls", number(1));
     if (k->collections)
@@ -329,6 +333,14 @@ static bool read_keyspace(const json_t *o, unsigned partitions, struct backup_ke
     k->siblings = get_number(o, "siblings") == 1;
     k->atomic = get_number(o, "atomic") == 1;
     k->history_s = get_number(o, "history");
+    const char *policy = json_string_value(json_object_get(o, "policy"));
+    k->limit.bytes = get_number(o, "maxsize");
+    if (k->limit.bytes != 0) {
+        if (policy == NULL || strlen(policy) >= sizeof(k->limit.policy) ||
+            policy[strspn(policy, "abcdefghijklmnopqrstuvwxyz-")] != '\0')
+            return false;
+        strcpy(k->limit.policy, policy);
+    }
     k->collections = get_number(o, "collections") == 1;
     k->field_ttls = get_number(o, "field_ttls") == 1;
     k->sum = (struct backup_sum){

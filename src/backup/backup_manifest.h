@@ -28,6 +28,11 @@
 #define BACKUP_ID_CHARS     16 /* of a cluster's id */
 #define BACKUP_SECOND_CHARS 15 /* length of a name's leading "20261220T113000" */
 
+struct backup_limit {
+    uint64_t bytes; /* MAXSIZE; 0: none */
+    char policy[24];
+};
+
 struct backup_keyspace {
     char name[CLIENT_KEYSPACE_BYTES_MAX + 1];
     uint64_t ttl_ms;
@@ -42,6 +47,7 @@ struct backup_keyspace {
     bool atomic;          /* ATOMIC */
     bool collections;     /* its pages have heads or nodes */
     bool field_ttls;      /* some of those heads have field TTLs */
+    struct backup_limit limit;
     struct backup_sum sum;
     struct backup_page *pages;
     size_t page_count;

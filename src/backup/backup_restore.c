@@ -56,6 +56,7 @@ struct plan {
     bool gets_number;                 /* it gets the backup's DB number */
     bool gets_history;                /* it gets the backup's HISTORY setting, without events */
     bool gets_atomic;                 /* it gets ATOMIC yes */
+    bool gets_limit;                  /* it gets the backup's MAXSIZE and POLICY */
     bool unused;                      /* no key of it matches, so it is left alone */
     uint64_t rows, overwritten, kept; /* set only by count_rows() */
     struct backup_trees *trees;
@@ -400,6 +401,31 @@ static int plan_collections(struct restore *r, size_t i, struct failure *failure
     return st == 0 ? backup_target_check(&r->target, p->name, false, &longest, failure) : st;
 }
 
+/* A limit is set only where it can't evict keys that the target had before. */
+static int plan_limit(const struct restore *r, const struct backup_keyspace *k, struct plan *p,
+                      struct failure *failure)
+{
+    const struct backup_limit *there = &p->kind.limit;
+    if (there->bytes != 0 && strcmp(there->policy, "noeviction") != 0 &&
+        k->sum.rows + k->sum.expiring_rows > 0)
+        return failure_set(
+            failure, ST_UNSUPPORTED,
+            "nothing was restored: keyspace %s has POLICY %s, and could evict keys during the "
+            "restore. Remove its limit first: `torc keyspace alter %s maxsize 0`.",
+            p->name, there->policy, p->name);
+    if (k->limit.bytes == 0 || there->bytes != 0)
+        return 0;
+    p->gets_limit = !p->exists || (r->whole && !r->options->merge && !r->options->only.missing);
+    if (p->gets_limit)
+        p->kind.limit = k->limit;
+    else
+        fprintf(stderr,
+                "torc: keyspace %s has a size limit in the backup, and stays without one. To set "
+                "it: `torc keyspace alter %s maxsize %" PRIu64 " policy %s`.\n",
+                p->name, p->name, k->limit.bytes, k->limit.policy);
+    return 0;
+}
+
 /* Rereads the pages only if rows must be counted, or a row may be too long. A long row matters only
  * if it has not expired and no later row replaces it. */
 static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
@@ -449,6 +475,9 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     r->total += counts ? p->rows : rows;
     p->unused = o->only.match != NULL && p->rows + p->kept == 0;
     if (st < 0 || p->unused || o->rows_only)
+        return st;
+    st = plan_limit(r, k, p, failure);
+    if (st < 0)
         return st;
     if (o->only.missing && p->kind.write > 0 && rows > 0)
         return failure_set(failure, ST_UNSUPPORTED,
@@ -643,6 +672,10 @@ static int write_all(struct restore *r, struct failure *failure)
     progress_end(&r->progress);
     if (st == 0 && r->whole)
         st = backup_settings_put(r->client, &r->target, r->m, failure);
+    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
+        if (r->plans[i].gets_limit) /* last, so that all keys get in */
+            st = backup_keyspace_set_limit(r->client, r->plans[i].name, &r->m->keyspaces[i].limit,
+                                           failure);
     if (st == 0 && recorded)
         st = backup_unfinished_end(r->client, only, r->m->moment_ms, failure);
     if (st < 0 && !r->options->rows_only)

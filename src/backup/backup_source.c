@@ -113,6 +113,8 @@ static void take_keyspaces(struct backup_source *s, const struct resp_reply *rep
         k->siblings = item(row, 9)->integer == 1;
         k->history_s = (uint64_t)item(row, 10)->integer;
         k->atomic = item(row, 11)->integer == 1;
+        k->limit.bytes = (uint64_t)item(row, 12)->integer;
+        copy_text(item(row, 13), k->limit.policy, sizeof(k->limit.policy));
         /* READ and WRITE mean nothing without the number of replicas. */
         k->replicas = k->layer == 0 && k->write == 0 ? 0 : (unsigned)item(row, 4)->integer;
         m->keyspace_count++;

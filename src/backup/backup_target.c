@@ -51,6 +51,13 @@ struct backup_target backup_target_learn(struct client *client)
     return t;
 }
 
+static struct backup_limit limit_of(const struct resp_reply *info)
+{
+    struct backup_limit limit = {.bytes = (uint64_t)fields_int(info, "maxsize", 0)};
+    snprintf(limit.policy, sizeof(limit.policy), "%s", fields_text(info, "policy"));
+    return limit;
+}
+
 int backup_target_keyspace(struct client *client, const char *name, struct failure *failure,
                            struct backup_target_keyspace *ret_keyspace)
 {
@@ -76,6 +83,7 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
             .atomic = fields_int(&reply, "atomic", 0) == 1,
             .spreading = strcmp(fields_text(&reply, "spreading"), "copying") == 0,
             .siblings = fields_int(&reply, "siblings", 0) == 1,
+            .limit = limit_of(&reply),
         };
     resp_reply_free(&reply);
     return st;

@@ -22,6 +22,7 @@ struct backup_target_keyspace {
     unsigned number;    /* DB; 0: none */
     bool one_partition; /* PARTITIONS 1 */
     bool siblings, atomic;
+    struct backup_limit limit;
     bool spreading; /* its home is being copied to all partitions */
 };
 

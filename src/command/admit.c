@@ -264,7 +264,8 @@ static bool only_frees(const struct call *c)
     if (unlikely(c->command->does == DO_exec && c->session != NULL))
         return !multi_grows(c->session);
     if (unlikely(c->command->does == DO_keyspace_alter))
-        return c->argc == 5 && call_arg_is(c, 3, "history") && call_arg_is(c, 4, "0");
+        return call_arg_is(c, 3, "maxsize") || call_arg_is(c, 3, "policy") ||
+               (c->argc == 5 && call_arg_is(c, 3, "history") && call_arg_is(c, 4, "0"));
     return (c->command->flags & CMD_FREES) != 0;
 }
 

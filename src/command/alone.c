@@ -9,6 +9,7 @@
 #include "base/buffer.h"
 #include "base/mem.h"
 #include "call/handlers.h"
+#include "command/admit_size.h"
 #include "command/atomic/multi.h"
 #include "command/dispatch.h"
 #include "command/inner.h"
@@ -245,6 +246,8 @@ static void run_request(struct call *c)
         reply_raw(c->reply, out.data + 1, out.len - 1);
         return;
     }
+    if (!admit_size_numbered(c))
+        return;
     buffer_append_u8(&out, MACHINE_DONE);
     shard_atomic_begin(c->shard);
     run_into(c, &out);

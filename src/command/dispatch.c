@@ -15,6 +15,7 @@
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_view.h"
 #include "command/admit.h"
+#include "command/admit_size.h"
 #include "command/atomic/multi.h"
 #include "command/blocking/blocking.h"
 #include "command/dispatch.h"
@@ -471,6 +472,8 @@ static inline __attribute__((always_inline)) bool perform(struct session *s, str
         call_finish(s, c, output_start);
         return true;
     }
+    if (admit_size_applies(c) && !may_run(s, c, output_start, admit_size(s, c), &over))
+        return over;
     if (unlikely(s->front->elsewhere != NULL) &&
         !may_run(s, c, output_start, s->front->elsewhere->take(s, c), &over))
         return over;

@@ -298,6 +298,7 @@ struct node {
     uint64_t kept_bytes; /* node/shares.h; relaxed atomic */
     /* By place: the writes that this node refused for the size limit. Relaxed atomics. */
     uint64_t size_refusals[NODE_SPACES];
+    int ignored_policy; /* the maxmemory-policy that a persistent node was started with */
     struct reshard_status reshard;
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
@@ -490,6 +491,7 @@ void node_space_rehome(struct node *node, struct shard *s, unsigned db,
 void node_space_drop(struct node *node, struct shard *s, unsigned db); /* none of the numbers */
 void node_flush_db(struct node *node, struct shard *s, unsigned db);
 void node_flush_all(struct node *node, struct shard *s, uint64_t spared_dbs);
+bool node_may_swap(const struct node *node, unsigned a, unsigned b); /* no history, equal limits */
 void node_swap_db(struct node *node, struct shard *s, unsigned a, unsigned b);
 
 /* In a cluster its log says what keyspaces there are; not written to this node's log. Rows of those

@@ -147,14 +147,16 @@ void node_keyspaces_install(struct node_keyspaces *to, const struct node_keyspac
     __atomic_store_n(&to->sequence, sequence + 1, __ATOMIC_RELAXED);
     /* Release order: a reader that sees any of these stores also sees the odd sequence. */
     __atomic_store_n(&to->next_id, k->next_id, __ATOMIC_RELEASE);
-    to->histories = to->limited = 0;
+    to->histories = 0;
+    uint64_t limited = 0;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         __atomic_store_n(&to->id[db], k->id[db], __ATOMIC_RELEASE);
         __atomic_store_n(&to->history[db], k->history[db], __ATOMIC_RELEASE);
         to->histories |= (uint64_t)(k->history[db] != 0) << db;
-        to->limited |= (uint64_t)(k->limit[db].bytes != 0) << db;
+        limited |= (uint64_t)(k->limit[db].bytes != 0) << db;
         __atomic_store_n(&to->home[db], k->home[db], __ATOMIC_RELAXED);
     }
+    __atomic_store_n(&to->limited, limited, __ATOMIC_RELAXED);
     /* read only by a shard's holder, or by a thread that a hold stops */
     memcpy(to->born, k->born, sizeof(to->born));
     memcpy(to->ttl_ms, k->ttl_ms, sizeof(to->ttl_ms));
@@ -256,6 +258,12 @@ void node_flush_all(struct node *node, struct shard *s, uint64_t spared_dbs)
         if (k.id[db] != NODE_SPACE_NONE && !(spared_dbs >> db & 1))
             k.id[db] = k.next_id++;
     keyspaces_change(node, s, &k);
+}
+
+bool node_may_swap(const struct node *node, unsigned a, unsigned b)
+{
+    const struct node_keyspaces *k = &node->keyspaces;
+    return (k->history[a] | k->history[b]) == 0 && size_limit_equal(k->limit[a], k->limit[b]);
 }
 
 void node_swap_db(struct node *node, struct shard *s, unsigned a, unsigned b)

@@ -46,6 +46,14 @@ static inline bool size_limit_equal(struct size_limit a, struct size_limit b)
     return a.bytes == b.bytes && a.policy == b.policy;
 }
 
+/* Whether what the policy can't evict exceeds the limit. */
+static inline bool size_limit_is_full(struct size_limit limit, uint64_t bytes,
+                                      uint64_t evictable_bytes)
+{
+    return size_limit_is_volatile(limit) ? bytes > limit.bytes + evictable_bytes
+                                         : !size_limit_evicts(limit) && bytes > limit.bytes;
+}
+
 bool size_limit_valid(struct size_limit limit);
 const char *size_policy_name(enum size_policy policy);
 void size_limit_append(struct buffer *out, struct size_limit limit);

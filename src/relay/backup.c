@@ -120,9 +120,11 @@ static void attempt_over(struct begin *x)
 
 static void reply_keyspace(struct call *c, const char *name, uint32_t space, unsigned layer,
                            uint64_t ttl_ms, const struct cluster_numbers *numbers, uint16_t home,
-                           uint16_t number, uint32_t history_s, bool atomic)
+                           uint16_t number, uint32_t history_s, bool atomic,
+                           struct size_limit limit)
 {
-    unsigned fields = atomic                 ? 12
+    unsigned fields = limit.bytes != 0       ? 14
+                      : atomic               ? 12
                       : history_s != 0       ? 11
                       : numbers->siblings    ? 10
                       : number != 0          ? 9
@@ -146,6 +148,10 @@ static void reply_keyspace(struct call *c, const char *name, uint32_t space, uns
         reply_int(c, history_s);
     if (fields >= 12)
         reply_int(c, atomic);
+    if (fields >= 14) {
+        reply_int(c, (int64_t)limit.bytes);
+        reply_text(c, size_policy_name(limit.policy));
+    }
 }
 
 /* Lists only explicitly set settings: a restore leaves the others unchanged. The cluster's name is
@@ -206,7 +212,8 @@ static void reply_alone(struct call *c, const struct begin *x)
         char number[4];
         if (k->id[db] != NODE_SPACE_NONE)
             reply_keyspace(c, node_space_name(c->node, db, number), k->id[db], 0, k->ttl_ms[db],
-                           &none, k->home[db], k->number[db], k->history_seconds[db], false);
+                           &none, k->home[db], k->number[db], k->history_seconds[db], false,
+                           k->limit[db]);
     }
     reply_text(c, "nodes");
     reply_array(c, 1);
@@ -269,7 +276,8 @@ static void reply_cluster(struct call *c, const struct begin *x)
         if (numbers.replicas == 0)
             numbers.replicas = ring_map_layer(map, all[i].layer)->replicas;
         reply_keyspace(c, all[i].name, all[i].incarnation, all[i].layer, all[i].ttl_ms, &numbers,
-                       all[i].home, all[i].number, all[i].history_seconds, all[i].atomic);
+                       all[i].home, all[i].number, all[i].history_seconds, all[i].atomic,
+                       all[i].limit);
     }
     reply_nodes(c, x);
     reply_settings(c, x->view);

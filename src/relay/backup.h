@@ -30,7 +30,8 @@
  *
  *   id | moment_ms | still_us: duration of steps 1 and 2 in the last attempt | partitions
  *   keyspaces: [name, incarnation, layer, ttl_ms, REPLICAS, READ, WRITE,
- *               and up to the last one set: PARTITIONS 1, DB, SIBLINGS, HISTORY, ATOMIC]
+ *               and up to the last one set: PARTITIONS 1, DB, SIBLINGS, HISTORY, ATOMIC,
+ *               MAXSIZE and POLICY]
  *   nodes:     [name, host, port, [places to be read there]]
  *   settings:  [{name, value}]
  *

@@ -16,6 +16,7 @@
 #include "call/db_number.h"
 #include "call/refusal.h"
 #include "call/weight.h"
+#include "command/admit_size.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/multi.h"
 #include "command/cluster_call.h"
@@ -171,7 +172,10 @@ void relay_item_add(struct relay *y, const struct call *c, const struct slice *a
         head.lane = relay_needs_lane(y->gather.session, c);
     else if (unlikely(c->command->flags & CMD_STRONG))
         head.lane = makes_large_string(y->gather.front, c);
-    head.first_try = unlikely(head.request.number > 0) && y->gather.session->block != NULL;
+    if (unlikely(head.request.number > 0)) {
+        head.first_try = y->gather.session->block != NULL;
+        head.lane |= admit_size_is_full(c);
+    }
     route_add(y->route, partition, (c->command->flags & CMD_WRITE) != 0, &out);
     machine_write_head(out, &head);
     machine_write_command(out, c->db, argv, argc);

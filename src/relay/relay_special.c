@@ -3,6 +3,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
+#include "command/admit_size.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
@@ -66,7 +67,7 @@ static void exec_request_add(struct session *s, uint16_t partition, struct slice
     struct machine_head head;
     struct buffer *out;
     multi_head(s, &s->front->reach->spaces, &head);
-    head.lane = relay_exec_needs_lane(s);
+    head.lane = relay_exec_needs_lane(s) || (s->request_number > 0 && admit_size_is_full(c));
     head.caller = caller;
     if (multi_has_scripts(s)) {
         relay_touch_spreading(s, (unsigned)__builtin_ctzll(head.dbs));

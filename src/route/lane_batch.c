@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "call/call_collection.h"
 #include "call/weight.h"
+#include "command/admit_size.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
 #include "machine/machine_history.h"
@@ -476,6 +477,12 @@ static void run_request(struct run *run, struct buffer *result)
         run_exec(run, result);
     eval_count_ns(b->front, run->rows.place.spent_ns);
     reruns_end(run->reruns, b->front, begin_us);
+    if (admit_size_refuses(&run->rows, b->front->shard)) {
+        snprintf(b->refusal, sizeof(b->refusal), "%s%s",
+                 run->request->opened.op == MACHINE_EXEC ? REFUSAL_EXEC_TEXT "of: " : "",
+                 run->rows.refusal.text);
+        stop(run, LANE_REFUSED);
+    }
     if (b->history && !run->rows.missed)
         changes_add(run);
     check_size(run, overlay_put_bytes(b->writes) - put_bytes);

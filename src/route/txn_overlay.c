@@ -10,6 +10,7 @@
 #include "call/handlers.h"
 #include "call/weight.h"
 #include "command/admit.h"
+#include "command/admit_size.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
 #include "command/front_state.h"
@@ -482,6 +483,7 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
     uint64_t others = 2 * overlay_bytes(o->writes) + first; /* the weight of earlier requests */
     m->reply.version = q->version;
     run->rows.weight = (struct reserve_weight){.measures = o->moves_only};
+    run->rows.size = (struct size_weight){0};
     run->rows.ahead = (struct tree_ahead){.bytes = &o->reruns.ahead_bytes,
                                           .bytes_max = txn_overlay_node_bytes_max(o) / 2};
     uint32_t n = 0;
@@ -502,6 +504,11 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
             weight_refusal(o->front->node, true, o->refusal);
             run->stopped = true;
         }
+    }
+    if (!run->missed && !run->stopped && admit_size_refuses(&run->rows, m->shard)) {
+        snprintf(o->refusal, sizeof(o->refusal), "%s%s",
+                 q->op == MACHINE_EXEC ? REFUSAL_EXEC_TEXT "of: " : "", run->rows.refusal.text);
+        run->stopped = true;
     }
     if (o->moves_only && !run->missed && !run->stopped &&
         reserve_need(&run->rows.weight) == RESERVE_ADDS) {

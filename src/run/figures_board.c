@@ -58,6 +58,7 @@ static void copy_keyspaces(const struct node *node, struct server_figures *f)
                                       .home = node_home(node, db),
                                       .number = node->keyspaces.number[db],
                                       .ttl_ms = node->keyspaces.ttl_ms[db],
+                                      .limit = node->keyspaces.limit[db],
                                       .history_s = node->keyspaces.history_seconds[db]};
     }
     f->counted = !node_loading(node);

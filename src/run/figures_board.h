@@ -23,6 +23,7 @@ struct figures_keyspace {
     uint16_t home, number;
     uint64_t ttl_ms;
     uint64_t bytes; /* size of the keys and values on this node */
+    struct size_limit limit;
     uint32_t history_s;
     uint64_t history_bytes; /* on this node */
 };

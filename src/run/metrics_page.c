@@ -12,6 +12,7 @@
 #include "cluster/cluster_reshard.h"
 #include "cluster/cluster_reshard_report.h"
 #include "node/refused.h"
+#include "node/sizes.h"
 #include "run/audit_log.h"
 #include "run/figures_board.h"
 #include "run/server_look.h"
@@ -317,6 +318,41 @@ static void write_history_bytes(struct page *p)
     for (unsigned db = 0; db < NODE_SPACES; db++)
         if (f->space[db][0] != '\0' && (f->keyspaces[db].history_s != 0 || db == 0))
             sample(p, f->keyspaces[db].history_bytes, "keyspace=\"%s\"", f->space[db]);
+}
+
+static void write_keyspace_size(struct page *p)
+{
+    const struct server_figures *f = p->figures;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        if (f->keyspaces[db].limit.bytes != 0)
+            sample(p, sizes_of(p->server->shared.node, db).bytes, "keyspace=\"%s\"", f->space[db]);
+}
+
+static void write_keyspace_limit(struct page *p)
+{
+    const struct server_figures *f = p->figures;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        if (f->keyspaces[db].limit.bytes != 0)
+            sample(p, f->keyspaces[db].limit.bytes, "keyspace=\"%s\",policy=\"%s\"", f->space[db],
+                   size_policy_name(f->keyspaces[db].limit.policy));
+}
+
+static void write_keyspace_evicted(struct page *p)
+{
+    const struct server_figures *f = p->figures;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        if (f->keyspaces[db].limit.bytes != 0)
+            sample(p, sizes_of(p->server->shared.node, db).evictions_here, "keyspace=\"%s\"",
+                   f->space[db]);
+}
+
+static void write_keyspace_refused(struct page *p)
+{
+    const struct server_figures *f = p->figures;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        if (f->keyspaces[db].limit.bytes != 0)
+            sample(p, metrics_read(&p->server->shared.node->size_refusals[db]), "keyspace=\"%s\"",
+                   f->space[db]);
 }
 
 static void write_history_gaps(struct page *p)

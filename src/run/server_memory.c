@@ -74,7 +74,10 @@ void server_memory_start(struct server *server)
 {
     struct settings *s = server->settings;
     if (server->durable && s->maxmemory_policy != POLICY_NOEVICTION) {
-        log_event(LOG_WARNING, "maxmemory_policy_ignored", "text=" KEEPS_KEYS_TEXT);
+        log_event(LOG_WARNING, "maxmemory_policy_ignored",
+                  "text=" KEEPS_KEYS_TEXT
+                  ", or limit its keyspace: KEYSPACE ALTER 0 MAXSIZE size POLICY allkeys-lru");
+        server->shared.node->ignored_policy = s->maxmemory_policy;
         s->maxmemory_policy = POLICY_NOEVICTION; /* what CONFIG GET and INFO show */
     }
     if (server->sizes.maxmemory_needed != 0)

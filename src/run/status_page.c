@@ -15,6 +15,7 @@
 #include "cluster/cluster_usage.h"
 #include "net/os.h"
 #include "node/flush_events.h"
+#include "node/sizes.h"
 #include "run/figures_board.h"
 #include "run/figures_recent.h"
 #include "run/server_look.h"
@@ -208,10 +209,24 @@ struct keyspace_row {
     uint32_t history_s;
     uint16_t home, number;
     bool atomic;
+    unsigned db;
+    struct size_limit limit;
     struct cluster_usage usage;
 };
 
-static void append_keyspace(const struct keyspace_row *k, bool first, struct buffer *out)
+static void append_limit(const struct node *node, const struct keyspace_row *k, struct buffer *out)
+{
+    const struct keyspace_size size = sizes_of(node, k->db);
+    append_known(out, "maxsize", true, k->limit.bytes);
+    buffer_append_str(out, ",");
+    append_text(out, "policy", size_policy_name(k->limit.policy));
+    append_known(out, "size", size.known, size.bytes);
+    append_known(out, "evicted_keys", true, size.evictions);
+    append_known(out, "refused_writes", true, metrics_read(&node->size_refusals[k->db]));
+}
+
+static void append_keyspace(const struct node *node, const struct keyspace_row *k, bool first,
+                            struct buffer *out)
 {
     bool quorum = k->numbers.replicas != 0;
     buffer_append_str(out, first ? "{" : ",{");
@@ -228,6 +243,8 @@ static void append_keyspace(const struct keyspace_row *k, bool first, struct buf
         append_known(out, "atomic", true, 1);
     if (k->history_s != 0)
         append_known(out, "history", true, k->history_s);
+    if (k->limit.bytes != 0)
+        append_limit(node, k, out);
     append_known(out, "home", k->home != SLOT_NO_HOME, slot_home_partition(k->home));
     append_known(out, "keys", k->usage.known, k->usage.keys);
     append_known(out, "bytes", k->usage.known, k->usage.bytes);
@@ -252,13 +269,16 @@ static void append_cluster_keyspaces(const struct server_look *look, struct buff
             .home = k->home,
             .number = k->number,
             .atomic = k->atomic,
+            .db = k->place,
+            .limit = k->limit,
             .usage = cluster_usage(&look->facts, k),
         };
-        append_keyspace(&row, i == 0, out);
+        append_keyspace(look->facts.node, &row, i == 0, out);
     }
 }
 
-static void append_standalone_keyspaces(const struct server_figures *f, struct buffer *out)
+static void append_standalone_keyspaces(const struct node *node, const struct server_figures *f,
+                                        struct buffer *out)
 {
     for (unsigned db = 0, listed = 0; db < NODE_SPACES; db++) {
         struct keyspace_row row = {
@@ -268,13 +288,15 @@ static void append_standalone_keyspaces(const struct server_figures *f, struct b
             .history_s = f->keyspaces[db].history_s,
             .home = f->keyspaces[db].home,
             .number = f->keyspaces[db].number,
+            .db = db,
+            .limit = f->keyspaces[db].limit,
             .usage = {.known = true,
                       .estimated = !f->node.db[db].exact,
                       .keys = f->node.db[db].keys,
                       .bytes = f->keyspaces[db].bytes},
         };
         if (row.name[0] != '\0')
-            append_keyspace(&row, listed++ == 0, out);
+            append_keyspace(node, &row, listed++ == 0, out);
     }
 }
 
@@ -286,7 +308,7 @@ static void append_keyspaces(const struct server_look *look, const struct server
     if (look->known)
         append_cluster_keyspaces(look, out);
     else if (!cluster_view_clustered(look->view) && f->counted)
-        append_standalone_keyspaces(f, out);
+        append_standalone_keyspaces(look->facts.node, f, out);
     buffer_append_str(out, "]");
 }
 

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "command/admit.h"
+#include "command/admit_size.h"
 #include "command/atomic/eval_private.h"
 #include "command/atomic/functions.h"
 #include "command/pubsub/pubsub.h"
@@ -253,15 +254,19 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     return st;
 }
 
-/* Checks that the log has space for the script's writes. Returns false after replying with an
- * error. */
-static bool has_room(struct call *c, const struct overlay_rows *rows)
+/* Checks that the log and the keyspaces have space for the script's writes. Returns false after
+ * replying with an error. */
+static bool has_room(struct call *c, struct overlay_rows *rows)
 {
     uint64_t bytes = overlay_rows_bytes(rows->overlay);
     if (bytes == 0 || c->in_exec) /* EXEC has checked for all its commands */
         return true;
     if (bytes > call_write_bytes_max(c->node)) {
         call_refuse(c, REFUSAL_SCRIPT_WRITE_BYTES, WRITES_TEXT, WRITES_ARGS(c));
+        return false;
+    }
+    if (admit_size_refuses(rows, c->shard)) {
+        call_refuse(c, REFUSAL_ADMISSION, "%s", rows->refusal.text);
         return false;
     }
     const char *why = reserve_refusal(c, &rows->weight, bytes, rows->needs_memory);
@@ -439,6 +444,11 @@ void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
 const struct refusal *eval_rehearse_refusal(const struct eval_rehearsal *r)
 {
     return overlay_rows_refused(&r->rows) ? &r->rows.refusal : NULL;
+}
+
+bool eval_rehearse_overfills(struct eval_rehearsal *r)
+{
+    return admit_size_refuses(&r->rows, r->call->shard);
 }
 
 bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes,

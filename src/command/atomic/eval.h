@@ -98,6 +98,7 @@ struct eval_rehearsal *eval_rehearse_begin(struct call *c, const uint32_t *ids,
 void eval_rehearse(struct eval_rehearsal *r, const struct command *command,
                    const struct slice *argv, int argc, unsigned db);
 const struct refusal *eval_rehearse_refusal(const struct eval_rehearsal *r); /* NULL: none */
+bool eval_rehearse_overfills(struct eval_rehearsal *r); /* admit_size_refuses() */
 /* Frees the rehearsal. Returns false if the EXEC is refused, or must run again as c->status says.
  * *ret_bytes is an upper bound on the bytes that the EXEC logs. */
 bool eval_rehearse_end(struct eval_rehearsal *r, uint64_t *ret_bytes,

@@ -65,6 +65,16 @@ const struct command *multi_queued(const struct session *s, int i, const struct 
     return s->multi->queue[i].command;
 }
 
+void multi_each(const struct session *s, multi_each_fn *visit, void *ctx)
+{
+    struct spaces at = {.db = s->db, .session = s};
+    for (int i = 0; i < multi_count(s); i++) {
+        const struct queued *q = &s->multi->queue[i];
+        visit(ctx, q->command, q->argv, q->argc, at.db);
+        multi_spaces_follow(&at, q);
+    }
+}
+
 void multi_spoil(struct session *s)
 {
     if (s->multi != NULL)

@@ -25,6 +25,10 @@ bool multi_has_recent(const struct session *s); /* see machine_is_recent() */
 bool multi_refusable(const struct session *s, uint64_t value_bytes_max); /* refusal_possible() */
 /* NULL: there is no such queued command, or no MULTI. */
 const struct command *multi_queued(const struct session *s, int i, const struct slice **ret_argv);
+/* Visits the queued commands, each with the database that it will run in. */
+typedef void multi_each_fn(void *ctx, const struct command *cmd, const struct slice *argv, int argc,
+                           unsigned db);
+void multi_each(const struct session *s, multi_each_fn *visit, void *ctx);
 uint64_t multi_hash(const struct session *s);
 /* Where an EXEC runs in a cluster (relay.c). multi_write() encodes it as machine.h describes.
  *   MULTI_HOME     it has no keys, and runs locally

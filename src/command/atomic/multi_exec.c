@@ -23,6 +23,7 @@
 #include "call/weight.h"
 #include "command/access/permit.h"
 #include "command/admit.h"
+#include "command/admit_size.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/multi.h"
 #include "command/atomic/multi_private.h"
@@ -73,9 +74,8 @@ void multi_spaces_follow(struct spaces *at, const struct queued *q)
     } else if (q->command->does == DO_swapdb) {
         int a = db_by_argument(at->session->shard, q->argv[1]),
             b = db_by_argument(at->session->shard, q->argv[2]);
-        const uint32_t *history = at->session->shard->node->keyspaces.history;
-        if (a < 0 || b < 0 || (history[a] | history[b]) != 0) /* the SWAPDB will be refused */
-            return;
+        if (a < 0 || b < 0 || !node_may_swap(at->session->shard->node, (unsigned)a, (unsigned)b))
+            return; /* the SWAPDB will be refused */
         uint32_t id = at->id[a];
         uint16_t home = at->home[a];
         bool fresh = at->fresh[a];
@@ -264,7 +264,7 @@ static bool rehearse(struct call *c, const struct multi *m, uint64_t *ret_bytes,
         }
     }
     call_counts_undo(c, counts);
-    if (eval_rehearse_refusal(r) != NULL)
+    if (eval_rehearse_refusal(r) != NULL || eval_rehearse_overfills(r))
         abort_refused(c, eval_rehearse_refusal(r));
     return eval_rehearse_end(r, ret_bytes, ret_weight);
 }
@@ -496,7 +496,8 @@ static void exec_buffered(struct call *c, struct multi *m)
     bool exceeded = c->reply->exceeded;
     overlay_rows_init(&rows, c, overlay_create(), NULL, &c->front->host.scratch);
     run_buffered(c, m, &rows, &said);
-    bool complete = !rows.missed && !overlay_rows_refused(&rows);
+    bool complete =
+        !rows.missed && !overlay_rows_refused(&rows) && !admit_size_refuses(&rows, c->shard);
     char error[REFUSAL_EXEC_BYTES];
     if (complete && has_room(c, overlay_rows_bytes(rows.overlay), &rows.weight, error)) {
         metrics_add(&c->node->metrics[c->shard->id].transactions, 1);

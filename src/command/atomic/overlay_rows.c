@@ -5,6 +5,7 @@
 #include "call/call_collection.h"
 #include "call/field_due.h"
 #include "call/history_notes.h"
+#include "command/admit_size.h"
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "store/cold_keys.h"
@@ -54,6 +55,8 @@ static void weigh(struct call *c, const struct key *key, const struct record *af
 {
     struct reserve_weight *weight = &rows_of(c)->weight;
     struct record before;
+    if (unlikely(c->node->keyspaces.limited != 0))
+        admit_size_weigh(rows_of(c), c, key, after);
     if (likely(!weight->measures))
         return;
     const struct key header = key_for_header(key);

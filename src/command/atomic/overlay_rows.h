@@ -32,6 +32,12 @@ struct overlay_below {
     int (*read_listed)(struct overlay_rows *rows, const struct key *key, struct record *ret_record);
 };
 
+struct size_weight { /* of the writes to full keyspaces: command/admit_size.c */
+    struct reserve_weight weight;
+    uint64_t admitted;    /* keyspaces that were seen with space, a bit each */
+    uint8_t obstacle, db; /* the worst that an addition has met, and where */
+};
+
 struct overlay_rows {
     struct call_place place;
     const struct overlay_below *below;
@@ -48,6 +54,7 @@ struct overlay_rows {
     const uint16_t *homes;  /* homes by database, if `ids` is set */
     struct refusal refusal; /* the first refusal, which stops and undoes the request */
     struct reserve_weight weight;
+    struct size_weight size;
     struct tree_ahead ahead; /* for place.ahead */
 };
 

@@ -289,16 +289,18 @@ function keyspaceRow(k) {
   const about = k.estimated ? "≈" : "";
   const options = [k.db != null && `DB ${k.db}`, k.ttl > 0 && `TTL ${duration(k.ttl)}`, k.home != null && `only in partition ${k.home}`,
     k.history > 0 && `history ${duration(k.history)}`, k.read != null && `read ${k.read}, write ${k.write}`, k.siblings > 0 && "siblings",
-    k.atomic > 0 && "atomic"].filter(Boolean);
+    k.atomic > 0 && "atomic", k.maxsize > 0 && `limit ${bytes(k.maxsize)}`, k.policy, k.evicted_keys > 0 && `${count(k.evicted_keys)} evicted`,
+    k.refused_writes > 0 && `${plural(k.refused_writes, "write")} refused here`].filter(Boolean);
   return make("tr", "", make("td", "", make("strong", "", k.name), " ", note(options.join(" · "))), make("td", "", k.mode),
-    ...[count(k.replicas), about + count(k.keys), about + bytes(k.bytes)].map((text) => make("td", "number", text)));
+    ...[count(k.replicas), about + count(k.keys), k.size != null ? bytes(k.size) : about + bytes(k.bytes)].map((text) => make("td", "number", text)));
 }
 
 // Databases 1 to 15 always exist, and most are never used. A home is a sign of use unless most have one, as with redis-mode standalone.
 function drawKeyspaces(all) {
   const spare = (all || []).filter((k) => /^([1-9]|1[0-5])$/.test(k.name));
   const fewHomes = 2 * spare.filter((k) => k.home != null).length < spare.length;
-  const shown = (all || []).filter((k) => !spare.includes(k) || k.keys > 0 || k.ttl > 0 || k.history > 0 || (fewHomes && k.home != null))
+  const shown = (all || []).filter((k) => !spare.includes(k) || k.keys > 0 || k.ttl > 0 || k.history > 0 || k.maxsize > 0
+    || (fewHomes && k.home != null))
     .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   $("keyspaces-table").hidden = shown.length === 0;
   show("keyspaces", ...shown.map(keyspaceRow));
