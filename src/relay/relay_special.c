@@ -61,7 +61,8 @@ static enum verdict watch(struct session *s, struct call *c)
 }
 
 /* caller: see struct machine_head. */
-static void exec_request_add(struct session *s, uint16_t partition, struct slice caller)
+static void exec_request_add(struct session *s, const struct call *c, uint16_t partition,
+                             struct slice caller)
 {
     struct relay *y = relay_get(s);
     struct machine_head head;
@@ -85,7 +86,7 @@ static enum verdict exec_gather(struct session *s, struct call *c, uint16_t part
     struct relay *y = relay_get(s);
     relay_answer_add(y, RELAY_EXEC)->items = 1;
     y->gather.full = true;
-    exec_request_add(s, partition, caller);
+    exec_request_add(s, c, partition, caller);
     session_touch(s, partition);
     return relay_gathered(y, c);
 }
@@ -111,7 +112,7 @@ static enum verdict exec_yielding(struct session *s, struct call *c, uint16_t pa
         return verdict;
     uint64_t dbs = multi_dbs(s, &s->front->reach->spaces);
     txn_set_yields(relay_get(s)->txn, (unsigned)__builtin_ctzll(dbs));
-    exec_request_add(s, partition, caller);
+    exec_request_add(s, c, partition, caller);
     return verdict;
 }
 
