@@ -99,6 +99,21 @@ groups:
           summary: "{{ $labels.instance }} refuses writes: {{ $labels.reason }}"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
+      - alert: TorcQuotaNearlyFull
+        expr: max without (instance) (torc_keyspace_size_bytes / ignoring (policy) torc_keyspace_limit_bytes{policy="noeviction"}) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "keyspace {{ $labels.keyspace }} holds over 90 % of its MAXSIZE"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
+      - alert: TorcKeyspaceFull
+        expr: rate(torc_keyspace_refused_writes_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes for the MAXSIZE of keyspace {{ $labels.keyspace }}"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
       - alert: TorcFileDamaged
         expr: torc_damaged_files > 0
         labels: {severity: critical}

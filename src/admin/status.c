@@ -20,7 +20,7 @@
 #include "command/front_state.h"
 #include "command/stats/limit_errors.h"
 #include "command/upkeep/history_upkeep.h"
-#include "node/sizes.h"
+#include "node/size_limit_text.h"
 
 typedef unsigned long long ull;
 
@@ -87,51 +87,13 @@ static void append_histories(struct call *c, struct buffer *out)
 
 static void append_limits(const struct node *node, struct buffer *out)
 {
-    const char *label = "limits";
-    for (unsigned db = 0; db < NODE_SPACES; db++) {
-        const struct size_limit limit = node->keyspaces.limit[db];
-        char number[4], used[FIGURES_SIZE_BYTES], most[FIGURES_SIZE_BYTES];
-        if (limit.bytes == 0)
-            continue;
-        const struct keyspace_size size = sizes_of(node, db);
-        ull refusals = metrics_read(&node->size_refusals[db]);
-        buffer_printf(out, "%-12s%s %s holds %s of %s%s, %s", label,
-                      db < NODE_DBS ? "database" : "keyspace", node_space_name(node, db, number),
-                      figures_size(size.bytes, used), figures_size(limit.bytes, most),
-                      size_limit_is_full(limit, size.bytes, size.evictable_bytes) ? " and is FULL"
-                      : size.known                                                ? ""
-                                   : " (being counted)",
-                      size_policy_name(limit.policy));
-        if (size_limit_evicts(limit))
-            buffer_printf(out, "; %llu %s evicted", COUNTED((ull)size.evictions, "key", "keys"));
-        if (refusals > 0)
-            buffer_printf(out, "; %llu %s refused by this node",
-                          COUNTED(refusals, "write", "writes"));
-        buffer_append_str(out, "\n");
-        label = "";
-    }
-}
-
-/* Shown until some keyspace evicts. */
-static void append_ignored_policy(struct call *c, struct buffer *out)
-{
-    struct settings given = {.maxmemory_policy = c->node->ignored_policy};
-    char policy[CONFIG_VALUE_BYTES_MAX];
-    if (given.maxmemory_policy == POLICY_NOEVICTION)
-        return;
-    for (unsigned db = 0; db < NODE_SPACES; db++)
-        if (size_limit_evicts(c->node->keyspaces.limit[db]))
-            return;
-    config_format(&given, CONFIG_INDEX_maxmemory_policy, policy);
-    uint64_t bytes = (uint64_t)call_settings(c)->maxmemory;
-    buffer_printf(out,
-                  "eviction    none: maxmemory-policy %s is ignored with persistence\n"
-                  "            give the cache a limit, such as: torc keyspace alter 0 maxsize "
-                  "%llumb policy %s\n",
-                  policy, (ull)(bytes >> 20 != 0 ? bytes >> 20 : 1024),
-                  given.maxmemory_policy == POLICY_VOLATILE_TTL
-                      ? size_policy_name(SIZE_VOLATILE_LRU)
-                      : policy);
+    BUFFER_AUTO struct buffer limits = {0}, ignored = {0};
+    size_limits_say(node, &limits);
+    size_limits_say_ignored(node, &ignored);
+    if (limits.len > 0)
+        buffer_printf(out, "limits      %.*s\n", (int)limits.len, (char *)limits.data);
+    if (ignored.len > 0)
+        buffer_printf(out, "eviction    %.*s\n", (int)ignored.len, (char *)ignored.data);
 }
 
 static void append_warnings(struct call *c, const struct cluster_health *h, struct buffer *out)
@@ -307,7 +269,6 @@ void cmd_status(struct call *c)
     if (!node_loading(c->node)) {
         append_histories(c, out);
         append_limits(c->node, out);
-        append_ignored_policy(c, out);
     }
     buffer_printf(out, "clients     %llu connected, %llu waiting, %llu refused\n",
                   (ull)f.metrics.connected_clients, (ull)f.metrics.blocked_clients,

@@ -325,6 +325,8 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     append_says(status, "redis-mode  ", "redis_mode_says", out);
     append_says(status, "homes       ", "homes_say", out);
     append_says(status, "spreading   ", "spreading_says", out);
+    append_says(status, "limits      ", "limits_say", out);
+    append_says(status, "eviction    ", "eviction_says", out);
     append_says(status, "conflicts   ", "conflicts_say", out);
     append_says(status, "builds      ", "builds_say", out);
     append_says(fields_get(status, "backup"), "backup      ", "says", out);

@@ -265,6 +265,8 @@ static void view_make(struct cluster *c)
         state = cluster_state_create();
     if (cluster_state_features(state) & WIRE_FEATURES_FENCED) /* before anything acts on it */
         shard_fence_directory(c->shard);
+    if (cluster_state_features(state) >> WIRE_FEATURE_MAXSIZE & 1)
+        shard_fence_for_size_limits(c->shard);
     v->state = state;
     v->election_ms = (uint32_t)cluster_setting(state, CLUSTER_SETTING_ELECTION_TIMEOUT);
     if (cluster_state_id(state) == 0 && cluster_founding_timed(c->founding))

@@ -62,12 +62,19 @@ static void upgrade_for(struct cluster *c, const struct cluster_state *s)
         shard_upgrade_for_field_ttls(c->shard);
     if (cluster_state_features(s) & WIRE_FEATURES_FENCED)
         shard_fence_directory(c->shard);
+    if (cluster_state_features(s) >> WIRE_FEATURE_MAXSIZE & 1)
+        shard_fence_for_size_limits(c->shard);
 }
 
 /* Not CLUSTER_FEATURE, which may yet be refused. */
 static bool fences(struct slice command)
 {
     return command.len >= 2 && command.data[1] >= CLUSTER_LIBRARIES;
+}
+
+static bool sets_size_limit(struct slice command)
+{
+    return command.len >= 2 && command.data[1] == CLUSTER_MAXSIZE;
 }
 
 static bool row_fences(uint32_t keyspace, struct slice key, const struct record *record)
@@ -215,6 +222,7 @@ void cluster_machine_init(struct cluster *c)
         .loaded = machine_loaded,
         .fences = fences,
         .row_fences = row_fences,
+        .sets_size_limit = sets_size_limit,
     };
     c->load_wanted = true;
 }

@@ -17,6 +17,7 @@
 #include "cluster/cluster_tls.h"
 #include "cluster/cluster_tolerance.h"
 #include "group/groups.h"
+#include "node/size_limit_text.h"
 #include "ring/diff.h"
 
 #define MOVES_SHOWN_MAX  256 /* far more than a cluster runs at a time */
@@ -397,18 +398,32 @@ void cluster_report_tls(const struct cluster_report *r)
     reply_write_bulk(r->out, buffer_slice(&plain));
 }
 
+static void put_if_said(const struct cluster_report *r, const char *name, const struct buffer *text)
+{
+    if (text->len == 0)
+        return;
+    put_text(r, name);
+    reply_write_bulk(r->out, buffer_slice(text));
+}
+
 void cluster_report_status(const struct cluster_report *r, const struct cluster_health *h)
 {
     const struct cluster_view *view = r->facts.view;
     char id[CLUSTER_ID_BYTES];
     struct buffer refusals[REFUSED_LIMIT_COUNT] = {0};
     unsigned refused = refused_texts(r, refusals);
-    BUFFER_AUTO struct buffer homes = {0}, mode = {0}, spreading = {0};
+    BUFFER_AUTO struct buffer homes = {0}, mode = {0}, spreading = {0}, limits = {0},
+                              eviction = {0};
+    if (r->held) {
+        size_limits_say(r->facts.node, &limits);
+        size_limits_say_ignored(r->facts.node, &eviction);
+    }
     cluster_reshard_say(&r->facts, &spreading);
     cluster_redis_mode_say(r->facts.node, &mode);
     cluster_homes_say(view->state, mode.len > 0, &homes);
     put_map(r, (r->apart ? 15 : 17) + (homes.len > 0) + (mode.len > 0) + (refused > 0) +
-                   (spreading.len > 0) + (h->recovery.count > 0));
+                   (limits.len > 0) + (eviction.len > 0) + (spreading.len > 0) +
+                   (h->recovery.count > 0));
     put_field(r, "cluster", cluster_look_id(cluster_state_id(view->state), id));
     put_field_int(r, "epoch", (int64_t)cluster_state_epoch(view->state));
     put_field(r, "self", cluster_look_name(view, view->self));
@@ -444,22 +459,15 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     cluster_conflicts_say(facts, &conflicts);
     put_text(r, "conflicts_say"); /* "" if there were no conflicts */
     reply_write_bulk(r->out, buffer_slice(&conflicts));
-    if (homes.len > 0) {
-        put_text(r, "homes_say");
-        reply_write_bulk(r->out, buffer_slice(&homes));
-    }
+    put_if_said(r, "homes_say", &homes);
     if (refused > 0)
         put_refused(r, refusals, refused);
-    if (mode.len > 0) {
-        put_text(r, "redis_mode_says");
-        reply_write_bulk(r->out, buffer_slice(&mode));
-    }
-    if (spreading.len > 0) {
-        put_text(r, "spreading_says");
-        reply_write_bulk(r->out, buffer_slice(&spreading));
-    }
+    put_if_said(r, "redis_mode_says", &mode);
+    put_if_said(r, "spreading_says", &spreading);
     if (h->recovery.count > 0)
         put_recovery(r, &h->recovery);
+    put_if_said(r, "limits_say", &limits);
+    put_if_said(r, "eviction_says", &eviction);
 }
 
 /* --- MOVES --- */

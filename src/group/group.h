@@ -61,6 +61,8 @@ struct group_machine {
      * or before a snapshot with this row is installed. The second runs on any thread. */
     bool (*fences)(struct slice command);
     bool (*row_fences)(uint32_t keyspace, struct slice key, const struct record *record);
+    /* May be NULL. Of a command that fences: whether it needs shard_fence_for_size_limits(). */
+    bool (*sets_size_limit)(struct slice command);
     /* May be NULL. Hashes of rows that the command probably needs, to prefetch. Returns how many.
      */
     unsigned (*guess)(struct group_machine *machine, const struct group *g, struct slice command,

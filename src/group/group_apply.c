@@ -395,27 +395,35 @@ static int command_next(struct slice *data, struct slice *ret_command)
     return 0;
 }
 
+static bool has_command(struct slice entry, bool (*matches)(struct slice command))
+{
+    struct slice command;
+    entry = slice_make(entry.data + GROUP_ENTRY_HEAD_BYTES, entry.len - GROUP_ENTRY_HEAD_BYTES);
+    while (matches != NULL && command_next(&entry, &command) == 0)
+        if (unlikely(matches(command)))
+            return true;
+    return false;
+}
+
 bool group_entry_fences(struct group *g, struct slice entry)
 {
     const struct group_machine *machine = group_machine(g);
-    struct slice command;
     if (entry.len < GROUP_ENTRY_HEAD_BYTES)
         return false;
     if (entry.data[0] <= GROUP_ENTRY_FORMAT_FIRST && likely(machine->is_newer != NULL))
         return false; /* what fences would be newer, too */
-    entry = slice_make(entry.data + GROUP_ENTRY_HEAD_BYTES, entry.len - GROUP_ENTRY_HEAD_BYTES);
-    while (machine->fences != NULL && command_next(&entry, &command) == 0)
-        if (unlikely(machine->fences(command)))
-            return true;
-    return false;
+    return has_command(entry, machine->fences);
 }
 
 void group_mark_directory(struct group *g, struct slice entry)
 {
     if (entry.len >= GROUP_ENTRY_HEAD_BYTES && entry.data[0] > GROUP_ENTRY_FORMAT_FIRST)
         shard_upgrade_directory(g->shard);
-    if (unlikely(group_entry_fences(g, entry)))
-        shard_fence_directory(g->shard);
+    if (likely(!group_entry_fences(g, entry)))
+        return;
+    shard_fence_directory(g->shard);
+    if (has_command(entry, group_machine(g)->sets_size_limit))
+        shard_fence_for_size_limits(g->shard);
 }
 
 /* Whether it is all well formed, and all rows are in memory: 0, ST_COLD (they are being fetched),

@@ -558,7 +558,8 @@ int datadir_upgrade(struct datadir *dir, enum identity_mark mark)
 {
     static const char *const lacked[] = {[IDENTITY_UPGRADED] = "collections",
                                          [IDENTITY_FENCED] = "the features above 31",
-                                         [IDENTITY_FIELD_TTLS] = "field TTLs"};
+                                         [IDENTITY_FIELD_TTLS] = "field TTLs",
+                                         [IDENTITY_SIZE_LIMITS] = "size limits"};
     pthread_mutex_lock(&identity_lock);
     struct identity next = dir->identity;
     bool saved = !identity_mark(&next, mark);

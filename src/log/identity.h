@@ -1,6 +1,6 @@
 /* Who a data directory is: the small text file `torc.identity`, replaced atomically.
  *
- *     torc-identity <1, 2 or 3>
+ *     torc-identity <1 to 4>
  *     cluster=<32 hex digits>
  *     node=<16 hex digits>
  *     log=<16 hex digits>
@@ -17,6 +17,7 @@
  * or keyspaces of one partition, which a build that knows only version 1 would damage.
  * Version 3 says that it is *fenced*: it may hold what a build without the features above 31
  * (wire/features.def) would skip or misread.
+ * Version 4 is version 3 that may also hold size limits of keyspaces, which 43ac933f lacks.
  *
  * Release 43ac933f takes version 3 to mean collections and field TTLs, and refuses any other line.
  * So a directory that is fenced without field TTLs has "-v1" or "-v2" at the end of `boot`: the
@@ -44,8 +45,9 @@
 #define IDENTITY_CLOCK_AHEAD_MS 20000
 
 struct identity {
-    bool upgraded, fenced; /* these three never go back */
-    bool field_ttls;       /* implies the other two */
+    bool upgraded, fenced; /* these four never go back */
+    bool field_ttls;       /* implies the two above */
+    bool size_limits;      /* implies `fenced` */
     uint8_t cluster_id[16];
     uint64_t node_id;
     uint64_t log_id;
@@ -57,7 +59,12 @@ struct identity {
     uint64_t clock_max; /* hybrid clock: no stamp above was given; start above */
 };
 
-enum identity_mark { IDENTITY_UPGRADED, IDENTITY_FENCED, IDENTITY_FIELD_TTLS };
+enum identity_mark {
+    IDENTITY_UPGRADED,
+    IDENTITY_FENCED,
+    IDENTITY_FIELD_TTLS,
+    IDENTITY_SIZE_LIMITS
+};
 /* Returns false if it had that mark already. */
 bool identity_mark(struct identity *id, enum identity_mark mark);
 

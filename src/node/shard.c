@@ -406,6 +406,12 @@ void shard_upgrade_for_field_ttls(struct shard *s)
     shard_fence_directory(s);
 }
 
+void shard_fence_for_size_limits(struct shard *s)
+{
+    mark_directory(s, IDENTITY_SIZE_LIMITS, &s->node->fenced_for_limits);
+    shard_fence_directory(s);
+}
+
 /* The next record of the partition's history. */
 static void put_record(struct shard *s, struct shard *owner, struct engine_partition *p,
                        const struct key *key, const struct record *record)
