@@ -1,0 +1,74 @@
+/* What waits for eviction or for a count, and for how long. The test supplies the sizes. */
+#include "handlers/fake_fixture.h"
+#include "node/sizes.h"
+#include "node/timing.h"
+
+#define STEP_US 50000
+
+static void report(uint64_t bytes)
+{
+    BUFFER_AUTO struct buffer out = {0};
+    sizes_report_begin(&out, node->node, 0, 0, node->mono_us);
+    for (unsigned p = 0; p < node->node->partitions; p++)
+        sizes_report_add(&out, p, p == 0 ? bytes : 0, p == 0 ? bytes : 0);
+    sizes_hear(node->node, buffer_slice(&out), true, node->mono_us);
+    sizes_round(node->node, 0, 0, node->mono_us);
+}
+
+static struct slice after(uint64_t us)
+{
+    buffer_clear(&client->out);
+    fake_sleep(client, us);
+    return buffer_slice(&client->out);
+}
+
+static void test_writers_wait_for_eviction(void **state)
+{
+    static const char *const writes[] = {"SET k v",
+                                         "EVAL \"return redis.call('SET', 'k', 'v')\" 0"};
+    assert_true(
+        contains(ask(client, "KEYSPACE ALTER 0 MAXSIZE 1000 POLICY allkeys-lru FORCE"), "+OK"));
+    for (size_t i = 0; i < ARRAY_SIZE(writes); i++) {
+        report(1251);
+        fake_expect(client, "GET a\r\nDEL a\r\nSELECT 1\r\nSET a v\r\nSELECT 0\r\n",
+                    "$-1\r\n:0\r\n+OK\r\n+OK\r\n+OK\r\n");
+        assert_int_equal(ask(client, writes[i]).len, 0);
+        assert_int_equal(after(timing_command_us(node->node) - STEP_US).len, 0);
+        assert_true(contains(after(STEP_US), "eviction does not keep up"));
+
+        assert_int_equal(ask(client, writes[i]).len, 0);
+        assert_int_equal(after(STEP_US).len, 0);
+        report(1250);
+        assert_true(contains(after(STEP_US), "+OK"));
+    }
+}
+
+static void test_alter_waits_for_the_count(void **state)
+{
+    static const char alter[] = "KEYSPACE ALTER 0 MAXSIZE 1000 POLICY allkeys-lru";
+    assert_int_equal(ask(client, alter).len, 0);
+    assert_int_equal(after(59000000).len, 0);
+    assert_true(contains(after(1000000), "-TRYAGAIN"));
+
+    assert_int_equal(ask(client, alter).len, 0);
+    fake_disconnect(client);
+    client = fake_connect(node, 0);
+    after(STEP_US);
+    assert_int_equal(node->node->keyspaces.limited, 0);
+
+    assert_int_equal(ask(client, alter).len, 0);
+    report(1000);
+    assert_true(contains(after(STEP_US), "+OK"));
+    assert_int_equal(node->node->keyspaces.limited, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_writers_wait_for_eviction, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_writers_wait_for_eviction, setup_sharded, teardown),
+        cmocka_unit_test_setup_teardown(test_alter_waits_for_the_count, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_alter_waits_for_the_count, setup_sharded, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
