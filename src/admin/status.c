@@ -20,6 +20,7 @@
 #include "command/front_state.h"
 #include "command/stats/limit_errors.h"
 #include "command/upkeep/history_upkeep.h"
+#include "node/size_limit_text.h"
 
 typedef unsigned long long ull;
 
@@ -82,6 +83,17 @@ static void append_histories(struct call *c, struct buffer *out)
                       h.seconds, figures_size(bytes, size));
         label = "";
     }
+}
+
+static void append_limits(const struct node *node, struct buffer *out)
+{
+    BUFFER_AUTO struct buffer limits = {0}, ignored = {0};
+    size_limits_say(node, &limits);
+    size_limits_say_ignored(node, &ignored);
+    if (limits.len > 0)
+        buffer_printf(out, "limits      %.*s\n", (int)limits.len, (char *)limits.data);
+    if (ignored.len > 0)
+        buffer_printf(out, "eviction    %.*s\n", (int)ignored.len, (char *)ignored.data);
 }
 
 static void append_warnings(struct call *c, const struct cluster_health *h, struct buffer *out)
@@ -254,8 +266,10 @@ void cmd_status(struct call *c)
         buffer_append_str(out, "not known yet\n");
     else
         append_keys(out, c->node, &f);
-    if (!node_loading(c->node))
+    if (!node_loading(c->node)) {
         append_histories(c, out);
+        append_limits(c->node, out);
+    }
     buffer_printf(out, "clients     %llu connected, %llu waiting, %llu refused\n",
                   (ull)f.metrics.connected_clients, (ull)f.metrics.blocked_clients,
                   (ull)f.metrics.connections_rejected);
