@@ -314,6 +314,18 @@ def feed(part: Result) -> Blocks:
             table(["Servers", "Delay ms, all partitions", "Delay ms, `KEY`", "Catching up, events/s", "Writes/s", "CPU µs"], rows)]
 
 
+def cache(part: Result) -> Blocks:
+    names = "Torc", "Redis"
+    rows = [[str(row["exponent"]), *(f"{row[name]['hits']:.1%}" for name in names), *(f"{row[name]['keys']:,.0f}" for name in names)]
+            for row in part["rows"]]
+    return [text(f"""A client reads {part['keys']:,} keys by a Zipf distribution, and writes each one that it misses. `MAXSIZE` has room
+                 for a tenth of them. Redis gets the `maxmemory` for as many keys as Torc held on average. Both use `allkeys-lru`."""),
+            table(["Exponent", *(f"Hits, {name}" for name in names), *(f"Keys, {name}" for name in names)], rows),
+            text(f"""Below, each request is a `SET` of a new key with 100 bytes, at depth 16. The full keyspace holds {part['keys']:,} keys,
+                 so each write causes an eviction. Its rounds come after those below the limit."""),
+            *costs(part, [("Full", "Below the limit")], "cache")]
+
+
 def long_commands(part: Result) -> Blocks:
     rows = ([one["title"], one["keys"], f"{one['size']:,}", f"{one['tenth_ms']:,.0f}", f"{one['full_ms']:,.0f}",
              f"{one['full_ms'] / one['tenth_ms']:.1f}"] for one in part["rows"])
@@ -374,7 +386,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "one-redis": ("Three nodes as one Redis", one_redis),
     "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move), "siblings": ("Siblings", siblings),
-    "feed": ("The change feed", feed), "long": ("Long commands", long_commands),
+    "feed": ("The change feed", feed), "cache": ("A keyspace that evicts", cache), "long": ("Long commands", long_commands),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
 SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"

@@ -20,15 +20,13 @@
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {
-    &workload_toy,      &workload_canary,         &workload_raft,
-    &workload_cluster,  &workload_scrub,          &workload_backup,
-    &workload_lives,    &workload_quorum,         &workload_replica,
-    &workload_drills,   &workload_keys,           &workload_single,
-    &workload_rebuild,  &workload_queue,          &workload_siblings,
-    &workload_etcd,     &workload_feed,           &workload_limits,
-    &workload_busy,     &workload_home,           &workload_atomic,
-    &workload_reshard,  &workload_reshard_drills, &workload_tracking,
-    &workload_deferred, &workload_recovery,       NULL,
+    &workload_toy,      &workload_canary,   &workload_raft,           &workload_cluster,
+    &workload_scrub,    &workload_backup,   &workload_lives,          &workload_quorum,
+    &workload_replica,  &workload_drills,   &workload_keys,           &workload_single,
+    &workload_rebuild,  &workload_queue,    &workload_siblings,       &workload_etcd,
+    &workload_feed,     &workload_limits,   &workload_busy,           &workload_home,
+    &workload_atomic,   &workload_reshard,  &workload_reshard_drills, &workload_tracking,
+    &workload_deferred, &workload_recovery, &workload_cache,          NULL,
 };
 
 const struct workload *workload_find(const char *name)

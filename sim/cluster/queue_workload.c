@@ -4,6 +4,7 @@
  * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
  * So is `limits`, with those of limits_clients.h, and with nodes that use CPU time.
  * So is `home`, with those of home_clients.h, and `atomic`, with those of atomic_clients.h.
+ * So is `cache`, with those of cache_clients.h.
  * The workload `deferred` is `queue` on a standalone node, plus the clients of deferred_client.h.
  *
  * After the faults the clients go through the phases of queue_client.h. Then the stored rows must
@@ -17,6 +18,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "sim/cluster/atomic_clients.h"
+#include "sim/cluster/cache_clients.h"
 #include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_trees.h"
 #include "sim/cluster/deferred_client.h"
@@ -52,6 +54,7 @@ struct run {
     struct home_clients *home;     /* NULL except in the workload `home` */
     struct atomic_clients *atomic; /* NULL except in the workload `atomic` */
     struct limits_clients *limits; /* NULL except in the workload `limits` */
+    struct cache_clients *cache;   /* NULL except in the workload `cache` */
     uint64_t phase_us;             /* when the phase began */
 };
 
@@ -141,8 +144,17 @@ static void begin_limits(struct run *r)
     r->limits = limits_clients_new(&r->scene);
 }
 
+static void begin_cache(struct run *r)
+{
+    r->cache = cache_clients_new(&r->scene);
+}
+
 static void end_clients(struct run *r)
 {
+    if (r->cache != NULL) {
+        cache_clients_free(r->cache);
+        return;
+    }
     if (r->limits != NULL) {
         limits_clients_free(r->limits);
         return;
@@ -265,6 +277,8 @@ static bool phase_is_over(struct run *r, uint64_t lasts_us)
         return home_clients_ready(r->home);
     if (r->atomic != NULL && r->scene.phase != QUEUE_BUSY)
         return atomic_clients_ready(r->atomic);
+    if (r->cache != NULL && r->scene.phase != QUEUE_BUSY)
+        return lasts_us > SETTLE_US && cache_clients_ready(r->cache);
     switch (r->scene.phase) {
     case QUEUE_BUSY:
         return is_settled(r) && r->scene.done > 0;
@@ -294,6 +308,8 @@ static bool finished(void *run)
             world_fail(w, "liveness", "too long after healing: %s",
                        r->etcd != NULL && r->scene.phase != QUEUE_BUSY
                            ? "leases do not end, or a watch stalls"
+                       : r->cache != NULL && r->scene.phase > QUEUE_DRAIN
+                           ? "the size is unknown, wrong, or above the limit"
                        : r->jobs == NULL && r->scene.phase == QUEUE_DRAIN
                            ? "requests are not served"
                            : stuck[r->scene.phase]);
@@ -379,6 +395,7 @@ WORKLOAD(home, 300, finished,
          "pipelines, and scripts that list keys, with PARTITIONS 1 on one node or three");
 WORKLOAD(atomic, 300, finished,
          "MGET, EXISTS and DEL across the partitions of an ATOMIC keyspace, on three nodes");
+WORKLOAD(cache, 300, finished, "a keyspace that evicts, on one node or three");
 WORKLOAD(feed, 100, feed_finished, "mirrors by snapshot and change feed, on one node or three");
 WORKLOAD(limits, 300, finished,
          "transactions and scripts that reach tiny limits, on one node or three");

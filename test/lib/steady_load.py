@@ -109,11 +109,14 @@ class Rows(Steady):
                   "%s has a value that nobody wrote: %r", self.key(number, n), value and value[:40])
         return steps
 
+    def is_excused(self, step):
+        return False
+
     def check_batch(self, number, steps, least, most):
         want = next((step for step in reversed(range(number % self.cycle, least, self.cycle)) if step not in self.failed), -1)
         for n, step in enumerate(steps):
             check(step < most, "%s has the write of step %d, which began later", self.key(number, n), step)
-            check(step >= want, "%s has the write of step %d, but that of step %d was acknowledged, %.1f s ago",
+            check(step >= want or self.is_excused(step), "%s has the write of step %d, but that of step %d was acknowledged, %.1f s ago",
                   self.key(number, n), step, want, time.monotonic() - self.ended[want])
 
     def work(self, conn, number):
@@ -132,6 +135,13 @@ class Rows(Steady):
     def check_found(self, found, least, most):
         for number, steps in enumerate(found):
             self.check_batch(number, steps, least, most)
+
+
+class CachedRows(Rows):
+    """The same in a keyspace that evicts: a key may be absent, but never has an outdated value."""
+
+    def is_excused(self, step):
+        return step < 0
 
 
 class Bank(Steady):

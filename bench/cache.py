@@ -1,0 +1,72 @@
+"""A keyspace that evicts: its hits beside a Redis that holds as many keys, and the CPU time of a write into it."""
+import functools
+import itertools
+import random
+import statistics
+
+import costs
+from parts import Load, Plan, Result, alternate
+from servers import Failed, Redis, Server, Torc, TorcCluster, ask
+
+EXPONENTS = 0.7, 0.9, 1.1
+VALUE = "x" * 500
+KEY_BYTES = 48  # of MAXSIZE, for each key
+BATCH = 200
+CACHE_DB, ROOMY_DB = 1, 2
+
+
+def key(number: int) -> str:
+    return f"{number * 2654435761 % (1 << 32):08x}"  # popular keys are no neighbours
+
+
+def look_aside(server: Server, requests: list[str]) -> Result:
+    """Reads each key, and writes it after a miss. The first half of the requests warms the cache up."""
+    hits, held = [], []
+    for at in range(0, len(requests), BATCH):
+        keys = requests[at:at + BATCH]
+        missed = {one for one, value in zip(keys, ask(server.ports[0], *(f"GET {one}" for one in keys))) if value != VALUE}
+        held.append(int(ask(server.ports[0], *(f"SET {one} {VALUE}" for one in sorted(missed)), "DBSIZE")[-1]))
+        hits.append(1 - len(missed) / len(keys))
+    return {"hits": statistics.mean(hits[len(hits) // 2:]), "keys": statistics.mean(held[len(held) // 2:])}
+
+
+def zipf(plan: Plan, keys: int, exponent: float) -> Result:
+    weights = list(itertools.accumulate(rank ** -exponent for rank in range(1, keys + 1)))
+    requests = [key(rank) for rank in random.Random(1).choices(range(keys), cum_weights=weights, k=3 * keys)]
+    with Torc(plan.programs) as torc:
+        ask(torc.ports[0], f"KEYSPACE ALTER 0 MAXSIZE {keys // 10 * (KEY_BYTES + len(key(0)) + len(VALUE))} POLICY allkeys-lru")
+        ours = look_aside(torc, requests)
+    with Redis("Redis", plan.programs.redis, "--appendonly", "no", "--maxmemory-policy", "allkeys-lru") as redis:
+        for at in range(keys, keys + round(ours["keys"]), BATCH // 10):
+            ask(redis.ports[0], *(f"SET {key(at + n)} {VALUE}" for n in range(BATCH // 10)))
+        ask(redis.ports[0], f"CONFIG SET maxmemory {redis.info('used_memory')}", "FLUSHALL")
+        theirs = look_aside(redis, requests)
+    plan.say(f"Zipf {exponent}: Torc {ours['hits']:.1%}, Redis {theirs['hits']:.1%}")
+    return {"exponent": exponent, "Torc": ours, "Redis": theirs}
+
+
+def writes(plan: Plan, server: Server, title: str, keys: int, requests: int) -> Result:
+    arguments = "-P 16 -r 2000000000 SET" + costs.PAIR
+    ask(server.ports[0], f"KEYSPACE ALTER {CACHE_DB} MAXSIZE {keys * (KEY_BYTES + len(costs.KEY) + 100)} POLICY allkeys-lru",
+        f"KEYSPACE ALTER {ROOMY_DB} MAXSIZE 100gb POLICY allkeys-lru")
+
+    def rounds(name: str, db: int) -> Result:
+        costs.load(server, max(800, 3 * keys // 2), f"--dbnum {db} {arguments}")
+        server.settle()
+        load: Load = functools.partial(costs.load, server, max(800, requests), f"--dbnum {db} {arguments}")
+        return dict(alternate(plan, title, arguments, {name: (server, load)}, plan.rounds())["rounds"])
+
+    # Eviction keeps the table's ordered index alive, which the other rounds would pay for.
+    found = rounds("Below the limit", ROOMY_DB) | rounds("Full", CACHE_DB)
+    if not server.info("evicted_keys"):
+        raise Failed("nothing was evicted")
+    return {"title": title, "rounds": found}
+
+
+def measure(plan: Plan) -> Result:
+    keys = plan.size(200_000)
+    with Torc(plan.programs, "--shards", "1") as torc:
+        cases = [writes(plan, torc, "One node", keys, plan.requests(200_000))]
+    with TorcCluster(plan.programs, "--shards", "1") as cluster:
+        cases.append(writes(plan, cluster, "Three nodes", keys, plan.requests(50_000)))
+    return {"keys": keys, "cases": cases, "rows": [zipf(plan, keys, exponent) for exponent in EXPONENTS]}

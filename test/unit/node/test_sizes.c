@@ -1,0 +1,99 @@
+/* What reports of two partitions add up to, and what they have evicted. */
+#include "node/sizes.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+static struct node *node;
+static uint64_t now_us;
+
+static int setup(void **state)
+{
+    assert_int_equal(node_create(&(struct node_options){.shards = 1, .partitions = 2}, &node), 0);
+    node->keyspaces.limit[0] = (struct size_limit){1000, SIZE_ALLKEYS_LRU};
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    node_free(node);
+    return 0;
+}
+
+static void report(unsigned partition, uint64_t bytes, uint64_t expiring_bytes)
+{
+    BUFFER_AUTO struct buffer body = {0};
+    sizes_report_begin(&body, node, 0, 0, now_us);
+    sizes_report_add(&body, partition, bytes, expiring_bytes);
+    sizes_hear(node, buffer_slice(&body), false, now_us);
+}
+
+static uint64_t rounds(unsigned count)
+{
+    uint64_t bytes = 0;
+    while (count-- > 0)
+        bytes += sizes_round(node, 0, now_us += SIZES_ROUND_US).bytes;
+    return bytes;
+}
+
+static void test_an_excess_is_evicted_once(void **state)
+{
+    report(0, 900, 0);
+    report(1, 600, 0);
+    assert_int_equal(rounds(1), 100);
+    assert_true(sizes_of(node, 0).known);
+    assert_in_range(rounds(100), 350, 400);
+}
+
+static void test_old_and_unknown_parts_evict_nothing(void **state)
+{
+    report(0, 900, 0);
+    rounds(SIZES_FRESH_US / SIZES_ROUND_US);
+    report(1, 600, 0);
+    assert_int_equal(rounds(1), 0);
+    report(0, 900, 0);
+    report(1, SIZES_UNKNOWN, 0);
+    assert_int_equal(rounds(1), 0);
+    assert_false(sizes_of(node, 0).known);
+    assert_int_equal(sizes_of(node, 0).bytes, 1500);
+}
+
+static void test_a_policy_applies_to_earlier_reports(void **state)
+{
+    report(0, 5000, 30);
+    node->keyspaces.limit[0].policy = SIZE_NOEVICTION;
+    assert_int_equal(rounds(1), 0);
+    node->keyspaces.limit[0].policy = SIZE_VOLATILE_LRU;
+    assert_int_equal(rounds(5), 30);
+}
+
+static void test_wrong_reports_are_ignored(void **state)
+{
+    BUFFER_AUTO struct buffer body = {0};
+    sizes_report_begin(&body, node, 0, 0, now_us);
+    sizes_report_add(&body, 0, 5000, 0);
+    for (size_t len = 0; len < body.len; len++)
+        sizes_hear(node, slice_make(body.data, len), false, now_us);
+    report(2, 5000, 0);
+    report(1, 5000, 5001);
+    assert_int_equal(rounds(1), 0);
+    report(1, 5000, 0);
+    node->keyspaces.id[0] = NODE_DBS; /* a flush */
+    sizes_hear(node, buffer_slice(&body), false, now_us);
+    assert_int_equal(rounds(1), 0);
+    assert_int_equal(sizes_of(node, 0).bytes, 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_an_excess_is_evicted_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_old_and_unknown_parts_evict_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_policy_applies_to_earlier_reports, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_wrong_reports_are_ignored, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
