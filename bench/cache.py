@@ -49,18 +49,15 @@ def writes(plan: Plan, server: Server, title: str, keys: int, requests: int) -> 
     arguments = "-P 16 -r 2000000000 SET" + costs.PAIR
     ask(server.ports[0], f"KEYSPACE ALTER {CACHE_DB} MAXSIZE {keys * (KEY_BYTES + len(costs.KEY) + 100)} POLICY allkeys-lru",
         f"KEYSPACE ALTER {ROOMY_DB} MAXSIZE 100gb POLICY allkeys-lru")
-
-    def rounds(name: str, db: int) -> Result:
-        costs.load(server, max(800, 3 * keys // 2), f"--dbnum {db} {arguments}")
-        server.settle()
-        load: Load = functools.partial(costs.load, server, max(800, requests), f"--dbnum {db} {arguments}")
-        return dict(alternate(plan, title, arguments, {name: (server, load)}, plan.rounds())["rounds"])
-
-    # Eviction keeps the table's ordered index alive, which the other rounds would pay for.
-    found = rounds("Below the limit", ROOMY_DB) | rounds("Full", CACHE_DB)
+    costs.load(server, max(800, 3 * keys // 2), f"--dbnum {CACHE_DB} {arguments}")
+    server.settle()
+    loads: dict[str, tuple[Server, Load]] = {
+        name: (server, functools.partial(costs.load, server, max(800, requests), f"--dbnum {db} {arguments}"))
+        for name, db in (("No limit", 0), ("Below the limit", ROOMY_DB), ("Full", CACHE_DB))}
+    case = alternate(plan, title, arguments, loads, plan.rounds())
     if not server.info("evicted_keys"):
         raise Failed("nothing was evicted")
-    return {"title": title, "rounds": found}
+    return case
 
 
 def measure(plan: Plan) -> Result:

@@ -322,7 +322,7 @@ def cache(part: Result) -> Blocks:
                  for a tenth of them. Redis gets the `maxmemory` for as many keys as Torc held on average. Both use `allkeys-lru`."""),
             table(["Exponent", *(f"Hits, {name}" for name in names), *(f"Keys, {name}" for name in names)], rows),
             text(f"""Below, each request is a `SET` of a new key with 100 bytes, at depth 16. The full keyspace holds {part['keys']:,} keys,
-                 so each write causes an eviction. Its rounds come after those below the limit."""),
+                 so each write causes an eviction."""),
             *costs(part, [("Full", "Below the limit")], "cache")]
 
 

@@ -293,7 +293,9 @@ struct engine {
     uint64_t tidy_ms;               /* atomic: no scan has dead rows cleared away before this */
     uint64_t ordered_until_ms;      /* the ordered index stays */
     bool ordered_wanted;
-    bool ordered_nodes; /* it has only the rows of nodes */
+    uint32_t ordered_first; /* this and the next: table_ordered_from() */
+    uint64_t ordered_also;
+    uint64_t ordered_also_until_ms; /* it stays for those keyspaces */
 
     struct buffer scratch, value;
     struct engine_stats counted;

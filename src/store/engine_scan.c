@@ -13,6 +13,7 @@
 #define BLOCK_BYTES_MAX (1u << 20)
 /* An ordered index stays so long behind a scan that no client asked for. */
 #define ORDERED_UPKEEP_MS 10000
+#define ORDERED_NONE      UINT32_MAX /* as ordered_first */
 
 /* --- the result --- */
 
@@ -301,18 +302,41 @@ static void ordered_keep(struct engine *e, const struct engine_scan *scan)
         e->ordered_until_ms = e->now_ms + idle_ms;
 }
 
+static void ordered_rebuild(struct engine *e, uint32_t first)
+{
+    e->ordered_wanted = true;
+    e->ordered_first = first;
+    table_ordered_drop(e->table);
+    table_ordered_from(e->table, first, e->ordered_also);
+    table_ordered_want(e->table);
+}
+
+/* Eviction scans all the time, so puts to other keyspaces must not pay for its index. */
+static void ordered_want_weighed(struct engine *e, uint32_t keyspace)
+{
+    uint64_t bit = UINT64_C(1) << keyspace % 64;
+    e->ordered_also_until_ms = e->now_ms + ORDERED_UPKEEP_MS;
+    if (e->ordered_also & bit)
+        return;
+    e->ordered_also = (e->ordered_also & e->weighed) | bit;
+    list_foreach (node, &e->scans_waiting)
+        e->ordered_also |= UINT64_C(1)
+                           << list_entry(node, struct scan_impl, link)->ask.keyspace % 64;
+    if (!e->ordered_wanted || e->ordered_first > 0)
+        ordered_rebuild(e, e->ordered_wanted ? e->ordered_first : ORDERED_NONE);
+}
+
 /* An index of all rows serves scans of nodes too, but they do not keep it. */
 static void ordered_want(struct engine *e, const struct engine_scan *scan)
 {
-    bool nodes = scan->upkeep && row_keyspace_is_nodes(scan->keyspace);
-    if (!e->ordered_wanted || (e->ordered_nodes && !nodes)) {
-        e->ordered_wanted = true;
-        e->ordered_nodes = nodes;
-        table_ordered_drop(e->table);
-        table_ordered_from(e->table, nodes ? ROW_KEYSPACE_NODES : 0);
-        table_ordered_want(e->table);
+    uint32_t first = scan->upkeep && row_keyspace_is_nodes(scan->keyspace) ? ROW_KEYSPACE_NODES : 0;
+    if (scan->weigh_head != NULL && scan->keyspace < ROW_KEYSPACE_NODES) {
+        ordered_want_weighed(e, scan->keyspace);
+        return;
     }
-    if (nodes == e->ordered_nodes)
+    if (!e->ordered_wanted || e->ordered_first > first)
+        ordered_rebuild(e, first);
+    if (first == e->ordered_first)
         ordered_keep(e, scan);
 }
 
@@ -374,8 +398,13 @@ void engine_scans_turn(struct engine *e)
         start(list_entry(node, struct scan_impl, link));
     if (e->now_ms < e->ordered_until_ms)
         return;
-    e->ordered_wanted = false;
-    table_ordered_drop(e->table);
+    if (e->now_ms >= e->ordered_also_until_ms) {
+        e->ordered_wanted = false;
+        e->ordered_also = 0;
+        table_ordered_drop(e->table);
+    } else if (e->ordered_first != ORDERED_NONE) {
+        ordered_rebuild(e, ORDERED_NONE);
+    }
 }
 
 void engine_scans_done(struct engine *e)

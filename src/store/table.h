@@ -189,8 +189,9 @@ int table_random(struct table *t, uint64_t random, table_accept *accept, void *c
  * returns true, then it is kept up. Dropped with table_ordered_drop(). */
 void table_ordered_want(struct table *t);
 /* While there is none: the next index leaves out the keyspaces below `first`, so their puts do not
- * pay for it and they cannot be scanned. */
-void table_ordered_from(struct table *t, uint32_t first);
+ * pay for it and they cannot be scanned. `also` exempts those of keys whose id % 64 is a bit in it.
+ */
+void table_ordered_from(struct table *t, uint32_t first, uint64_t also);
 bool table_ordered_step(struct table *t, unsigned rows);
 bool table_ordered_ready(const struct table *t);
 void table_ordered_drop(struct table *t);

@@ -75,6 +75,7 @@ struct generation {
 
     struct ordered *ordered; /* NULL: not wanted */
     uint32_t ordered_first;  /* it has the keyspaces from this one on */
+    uint64_t ordered_also;   /* and these */
     bool ordered_built;
     struct chunk *build_chunk; /* building is here; NULL: at the first */
     uint32_t build_offset;
@@ -177,6 +178,7 @@ struct table {
     struct ordered *ordered_dying;
     bool ordered_wanted;
     uint32_t ordered_first;   /* table_ordered_from() */
+    uint64_t ordered_also;    /* likewise */
     table_replaced *replaced; /* table_watch_typed() */
     void *replaced_ctx;
 

@@ -8,15 +8,21 @@
 
 /* --- indexes --- */
 
+static bool is_ordered(const struct generation *g, uint32_t keyspace)
+{
+    return keyspace >= g->ordered_first ||
+           (keyspace < ROW_KEYSPACE_NODES && (g->ordered_also >> keyspace % 64 & 1));
+}
+
 void generation_order_insert(struct generation *g, struct row *r)
 {
-    if (r->keyspace >= g->ordered_first)
+    if (is_ordered(g, r->keyspace))
         ordered_insert(g->ordered, r);
 }
 
 void generation_order_remove(struct generation *g, struct row *r)
 {
-    if (r->keyspace >= g->ordered_first)
+    if (is_ordered(g, r->keyspace))
         ordered_remove(g->ordered, r);
 }
 
@@ -69,16 +75,18 @@ static void generation_order_want(const struct table *t, struct generation *g)
         return;
     g->ordered = ordered_create();
     g->ordered_first = t->ordered_first;
+    g->ordered_also = t->ordered_also;
     g->build_chunk = NULL;
     g->build_offset = 0;
     g->build_end = t->chunk_serial;
     g->ordered_built = list_empty(&g->chunks);
 }
 
-void table_ordered_from(struct table *t, uint32_t first)
+void table_ordered_from(struct table *t, uint32_t first, uint64_t also)
 {
     CHECK(!t->ordered_wanted);
     t->ordered_first = first;
+    t->ordered_also = also;
 }
 
 void table_ordered_want(struct table *t)
@@ -233,7 +241,7 @@ int table_scan_next(struct table_scan *s, struct key *ret_key, struct record *re
 {
     struct table *t = s->table;
     CHECK(table_ordered_ready(t));
-    CHECK(s->keyspace >= t->ordered_first);
+    CHECK(is_ordered(t->active, s->keyspace));
     struct cursors *all = s->cursors;
     if (all == NULL || all->change != t->change) {
         all = cursors_make(s);

@@ -5,6 +5,7 @@
 
 #include "base/prng.h"
 #include "store/engine_fixture.h"
+#include "store/engine_page.h"
 
 #define KEYS      40
 #define PAGE_ROWS 3
@@ -13,7 +14,14 @@
 static struct fixture f;
 static struct prng prng;
 static uint64_t over_ms[KEYS]; /* when each key ends; 0: it is absent */
+static uint64_t weights[KEYS];
+static engine_head_weight *weigh_head; /* NULL: keys are counted */
 static bool page_done;
+
+static uint64_t tenfold(struct slice key, struct slice value)
+{
+    return 10 * value.len;
+}
 
 static void change(bool expiring)
 {
@@ -23,11 +31,28 @@ static void change(bool expiring)
     over_ms[k] = kind < 3                ? 0
                  : kind == 3 && expiring ? f.now_ms + prng_below(&prng, 400)
                                          : UINT64_MAX;
+    const struct slice value = slice_make("12345678", 1 + prng_below(&prng, 8));
+    weights[k] = engine_key_weight(slice_str(name), value.len);
     if (over_ms[k] == 0)
         erase(&f, name);
     else
-        put_value(&f, name, slice_str("1"), over_ms[k] == UINT64_MAX ? 0 : over_ms[k]);
+        put_value(&f, name, value, over_ms[k] == UINT64_MAX ? 0 : over_ms[k]);
     put(&f, "b", "of another partition");
+}
+
+static bool check_weight(void)
+{
+    const struct weight_sum *sum = engine_tally_weight(f.e, SPACE, PART, f.now_ms);
+    uint64_t lasting = 0, live = 0;
+    if (sum == NULL)
+        return false;
+    for (unsigned k = 0; k < KEYS; k++) {
+        lasting += over_ms[k] == UINT64_MAX ? weights[k] : 0;
+        live += over_ms[k] > f.now_ms ? weights[k] : 0;
+    }
+    assert_int_equal(sum->lasting.bytes, lasting);
+    assert_true(lasting + sum->expiring.bytes <= live);
+    return true;
 }
 
 /* Returns whether the tally is known. */
@@ -68,14 +93,16 @@ static void count(unsigned pages_max, unsigned changes, bool expiring)
                                     .start_exclusive = true,
                                     .limit_rows = PAGE_ROWS,
                                     .limit_bytes = UINT64_MAX,
+                                    .weigh_head = weigh_head,
                                     .judge_ms = judge,
                                     .done = scanned};
         page_done = false;
-        engine_scan(f.e, &scan);
+        engine_scan_page(f.e, &scan, weigh_head != NULL ? 2 : 0);
         do {
             for (unsigned i = 0; i < changes; i++)
                 change(expiring);
             check();
+            check_weight();
             work_later_all(&f.later);
             turn(&f);
         } while (!page_done);
@@ -114,6 +141,27 @@ static void test_follows_puts(void **state)
     }
 }
 
+static void test_weight_outlives_expiries_and_counts_of_keys(void **state)
+{
+    for (unsigned seed = 0; seed < 100; seed++) {
+        begin(seed);
+        engine_weigh(f.e, SPACE, weigh_head = tenfold);
+        count(KEYS, 3, true);
+        weigh_head = NULL;
+        for (unsigned step = 0; step < 50; step++) {
+            assert_true(check_weight());
+            if (!check())
+                count(KEYS, 1, true);
+            change(true);
+            f.now_ms += 10;
+            step % 16 == 0 ? flush(&f) : turn(&f);
+        }
+        engine_weigh(f.e, SPACE, NULL);
+        assert_false(check_weight());
+        finish(&f);
+    }
+}
+
 static void test_becomes_unknown(void **state)
 {
     begin(1);
@@ -135,6 +183,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_follows_puts),
+        cmocka_unit_test(test_weight_outlives_expiries_and_counts_of_keys),
         cmocka_unit_test(test_becomes_unknown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -36,7 +36,7 @@ static void test_follows_a_model(void **state)
         k->ttl_ms = prng_below(&prng, UINT64_C(1) << prng_below(&prng, 40));
         k->expire_ms = k->ttl_ms != 0 ? now_ms + k->ttl_ms : 0;
         k->change = (struct weight_change){(int64_t)prng_below(&prng, 100),
-                                           weight_end_ms(hlc_make(now_ms, 0), k->expire_ms)};
+                                           weight_end_ms(now_ms << HLC_LOGICAL_BITS, k->expire_ms)};
         weight_sum_change(&sum, k->change);
         now_ms += prng_below(&prng, 100);
         if (step % 100 == 0)
