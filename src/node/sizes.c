@@ -8,6 +8,7 @@
 
 #define FORMAT         9
 #define ROW_BYTES      18
+#define AGE_BITS_MAX   64
 #define EXCESS_PARTS   5
 #define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
 
@@ -15,6 +16,7 @@ struct part {
     uint64_t bytes, expiring_bytes;
     uint64_t granted_bytes; /* for eviction, by the rounds since the report */
     uint64_t fresh_until_us;
+    unsigned age_bits; /* the length of its age_ms */
 };
 
 struct space {
@@ -138,13 +140,14 @@ static void follow_incarnation(const struct node *node, unsigned db, struct spac
 /* --- reports --- */
 
 void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
-                        uint64_t evictions, uint64_t now_us)
+                        uint64_t evictions, uint64_t age_ms, uint64_t now_us)
 {
     buffer_append_u8(out, FORMAT);
     buffer_append_u8(out, (uint8_t)db);
     buffer_append_u32(out, node_keyspace(node, db));
     buffer_append_u8(out, now_us < get(&node->sizes->spaces[db].asks_until_us));
     buffer_append_u64(out, evictions);
+    buffer_append_u64(out, age_ms);
 }
 
 void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
@@ -155,7 +158,7 @@ void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
     buffer_append_u64(out, expiring_bytes);
 }
 
-static void hear_part(struct space *s, struct reader *r, uint64_t now_us)
+static void hear_part(struct space *s, struct reader *r, unsigned age_bits, uint64_t now_us)
 {
     unsigned partition = reader_u16(r);
     uint64_t bytes = reader_u64(r), expiring_bytes = reader_u64(r);
@@ -165,7 +168,7 @@ static void hear_part(struct space *s, struct reader *r, uint64_t now_us)
     if (bytes > PART_BYTES_MAX || expiring_bytes > bytes)
         p->fresh_until_us = 0;
     else
-        *p = (struct part){bytes, expiring_bytes, 0, now_us + SIZES_FRESH_US};
+        *p = (struct part){bytes, expiring_bytes, 0, now_us + SIZES_FRESH_US, age_bits};
 }
 
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us)
@@ -174,7 +177,7 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
     unsigned format = reader_u8(&r), db = reader_u8(&r);
     uint32_t incarnation = reader_u32(&r);
     bool asks = reader_u8(&r);
-    uint64_t evictions = reader_u64(&r);
+    uint64_t evictions = reader_u64(&r), age_ms = reader_u64(&r);
     if (r.failed || format != FORMAT || db >= NODE_SPACES || r.left.len % ROW_BYTES != 0)
         return;
     struct space *s = lock(node, db);
@@ -185,7 +188,7 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
         set(&s->evictions, s->evictions + evictions);
         set(&s->evictions_here, s->evictions_here + (own ? evictions : 0));
         while (r.left.len > 0)
-            hear_part(s, &r, now_us);
+            hear_part(s, &r, age_ms != 0 ? AGE_BITS_MAX - __builtin_clzll(age_ms) : 0, now_us);
     }
     unlock(node);
 }
@@ -218,14 +221,23 @@ static void publish(struct space *s, uint64_t now_us)
     set(&s->known, known);
 }
 
+static uint64_t median_age_ms(const uint64_t bytes_by_age[AGE_BITS_MAX + 1], uint64_t bytes)
+{
+    unsigned bits = 0;
+    for (uint64_t younger = bytes_by_age[0]; 2 * younger < bytes;)
+        younger += bytes_by_age[++bits];
+    return bits > 0 ? UINT64_C(1) << (bits - 1) : 0;
+}
+
 static struct sizes_pace grant(struct space *s, uint64_t now_us)
 {
-    uint64_t bytes = 0, evictable_bytes = 0;
+    uint64_t bytes = 0, evictable_bytes = 0, bytes_by_age[AGE_BITS_MAX + 1] = {0};
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         if (now_us >= p->fresh_until_us && !PLANTED(evict_by_stale_report))
             continue;
         bytes += p->bytes - p->granted_bytes;
         evictable_bytes += ungranted(s, p);
+        bytes_by_age[p->age_bits] += ungranted(s, p);
     }
     if (bytes <= s->limit.bytes || evictable_bytes == 0)
         return (struct sizes_pace){0};
@@ -236,7 +248,8 @@ static struct sizes_pace grant(struct space *s, uint64_t now_us)
         if (!PLANTED(evict_by_stale_report))
             p->granted_bytes += (uint64_t)((share + evictable_bytes - 1) / evictable_bytes);
     }
-    return (struct sizes_pace){due_bytes, evictable_bytes};
+    return (struct sizes_pace){due_bytes, evictable_bytes,
+                               median_age_ms(bytes_by_age, evictable_bytes)};
 }
 
 struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)

@@ -10,7 +10,8 @@
  * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
  *
  *   u8 format 9 | u8 db | u32 incarnation | u8 1: count it | u64 evictions since the last report
- *   | to the end: u16 partition | u64 bytes, all ones if unknown | u64 those of keys with a TTL
+ *   | u64 age_ms | to the end: u16 partition | u64 bytes, all ones if unknown | u64 those of keys
+ * with a TTL
  *
  * Any thread may call these functions. */
 #pragma once
@@ -55,8 +56,9 @@ static inline bool sizes_measured(const struct node *node)
 /* The keyspaces that some node wants counted, a bit each. */
 uint64_t sizes_wanted(const struct node *node, uint64_t now_us);
 
+/* age_ms: for how long the keys that the shard evicts have been unused; 0: not known yet. */
 void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
-                        uint64_t evictions, uint64_t now_us);
+                        uint64_t evictions, uint64_t age_ms, uint64_t now_us);
 void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
                       uint64_t expiring_bytes);
 /* Ignores anything but a report on a current incarnation. */
@@ -65,6 +67,7 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
 struct sizes_pace {
     uint64_t bytes;           /* to evict in this round, on all nodes together */
     uint64_t evictable_bytes; /* what they are taken from */
+    uint64_t age_ms; /* the median by those bytes, rounded down to a power of two; 0: not known */
 };
 /* Begins a round if one is due, and returns the current one's pace. On a shard's thread. */
 struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us);

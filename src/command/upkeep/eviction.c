@@ -23,8 +23,10 @@ struct eviction {
     unsigned barren_laps; /* ended since the last victim */
     int64_t due_bytes;    /* left of this round */
     uint64_t mean_bytes;
-    uint64_t cutoff_ms; /* keys that were last used by then go */
-    uint64_t spared;    /* keys in this lap, of which `samples` is a reservoir */
+    uint64_t cutoff_ms;    /* keys that were last used by then go */
+    uint64_t age_ms;       /* of that time, when it was chosen; 0: no lap has ended yet */
+    uint64_t usual_age_ms; /* of all shards */
+    uint64_t spared;       /* keys in this lap, of which `samples` is a reservoir */
     uint64_t samples[SAMPLES];
     bool visited[]; /* for each place: since this shard leads it */
 };
@@ -45,14 +47,26 @@ static int by_time(const void *a, const void *b)
     return (first > second) - (first < second);
 }
 
+static uint64_t cutoff_age_ms(const struct eviction *x)
+{
+    uint64_t now_ms = x->of->shard->now_ms;
+    return now_ms > x->cutoff_ms ? now_ms - x->cutoff_ms : 1;
+}
+
+static bool is_too_young(const struct eviction *x)
+{
+    return x->usual_age_ms == 0 || cutoff_age_ms(x) < x->usual_age_ms / 2;
+}
+
 static void lap_end(struct eviction *x)
 {
     size_t count = x->spared < SAMPLES ? x->spared : SAMPLES;
     qsort(x->samples, count, sizeof(x->samples[0]), by_time);
     x->cutoff_ms = count > 0 ? x->samples[(count - 1) / OLDEST_PART] : 0;
+    x->age_ms = cutoff_age_ms(x);
     x->spared = 0;
     x->hand.at = 0;
-    if (++x->barren_laps > BARREN_LAPS_MAX) { /* nothing can be evicted */
+    if (++x->barren_laps > BARREN_LAPS_MAX || is_too_young(x)) {
         x->barren_laps = 0;
         x->due_bytes = 0;
     }
@@ -150,6 +164,13 @@ void eviction_step(struct eviction *x)
 
 /* --- rounds --- */
 
+static uint64_t share(uint64_t bytes, struct sizes_pace pace, struct weight_total led)
+{
+    if (led.bytes >= pace.evictable_bytes)
+        return bytes;
+    return (uint64_t)((unsigned __int128)bytes * led.bytes / pace.evictable_bytes) + 1;
+}
+
 void eviction_round(struct eviction *x, struct sizes_pace pace, struct weight_total led)
 {
     victims_give_up(&x->victims);
@@ -157,13 +178,17 @@ void eviction_round(struct eviction *x, struct sizes_pace pace, struct weight_to
     if (pace.bytes == 0 || led.keys == 0 || !victims_may_go(x->of))
         return;
     x->mean_bytes = led.bytes / led.keys + 1;
-    uint64_t all_bytes = pace.bytes + x->mean_bytes / LAST_KEY_ROUNDS;
-    uint64_t bytes = all_bytes;
-    if (led.bytes < pace.evictable_bytes)
-        bytes = (uint64_t)((unsigned __int128)all_bytes * led.bytes / pace.evictable_bytes) + 1;
+    x->usual_age_ms = pace.age_ms;
     /* A part of a key is a chance. Else each shard would evict a key for the smallest excess. */
-    if (prng_below(&x->of->shard->prng, x->mean_bytes) < bytes)
-        x->due_bytes = (int64_t)bytes - (int64_t)x->victims.bytes;
+    uint64_t chance = share(pace.bytes + x->mean_bytes / LAST_KEY_ROUNDS, pace, led);
+    if (x->age_ms == 0 ||
+        (!is_too_young(x) && prng_below(&x->of->shard->prng, x->mean_bytes) < chance))
+        x->due_bytes = (int64_t)share(pace.bytes, pace, led) - (int64_t)x->victims.bytes;
+}
+
+uint64_t eviction_age_ms(const struct eviction *x)
+{
+    return x->age_ms;
 }
 
 uint64_t eviction_take_count(struct eviction *x)

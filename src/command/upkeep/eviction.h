@@ -6,6 +6,9 @@
  * eviction scans three to four rows, and the first lap frees nothing. Nor does the first visit to a
  * partition that this shard has begun to lead, since its reads went elsewhere.
  *
+ * Where writes go to few partitions, other shards may hold only keys that are in use. So a shard
+ * pauses while its victims would be far younger than those of the others.
+ *
  * Nothing is evicted while clients are paused or the keyspace spreads. */
 #pragma once
 
@@ -23,4 +26,5 @@ void eviction_free(struct eviction *x);
 void eviction_round(struct eviction *x, struct sizes_pace pace, struct weight_total led);
 bool eviction_is_ready(const struct eviction *x); /* for a step; false for NULL */
 void eviction_step(struct eviction *x);
-uint64_t eviction_take_count(struct eviction *x); /* keys evicted since the last call */
+uint64_t eviction_take_count(struct eviction *x);   /* keys evicted since the last call */
+uint64_t eviction_age_ms(const struct eviction *x); /* for sizes_report_begin() */

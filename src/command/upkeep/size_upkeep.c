@@ -146,7 +146,8 @@ static struct weight_total report(struct space *s, struct size_limit limit, uint
     BUFFER_AUTO struct buffer body = {0};
     struct weight_total led = {0};
     uint64_t keys = 0, evictions = s->eviction != NULL ? eviction_take_count(s->eviction) : 0;
-    sizes_report_begin(&body, node, w->db, evictions, w->shard->now_us);
+    sizes_report_begin(&body, node, w->db, evictions,
+                       s->eviction != NULL ? eviction_age_ms(s->eviction) : 0, w->shard->now_us);
     size_t head_len = body.len;
     for (unsigned i = 0; i < w->count; i++) {
         const struct weight_sum *sum = weight_at(w, i);

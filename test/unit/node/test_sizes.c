@@ -26,7 +26,7 @@ static int teardown(void **state)
 static void report(unsigned partition, uint64_t bytes, uint64_t expiring_bytes)
 {
     BUFFER_AUTO struct buffer body = {0};
-    sizes_report_begin(&body, node, 0, 0, now_us);
+    sizes_report_begin(&body, node, 0, 0, 1, now_us);
     sizes_report_add(&body, partition, bytes, expiring_bytes);
     sizes_hear(node, buffer_slice(&body), false, now_us);
 }
@@ -73,7 +73,7 @@ static void test_a_policy_applies_to_earlier_reports(void **state)
 static void test_wrong_reports_are_ignored(void **state)
 {
     BUFFER_AUTO struct buffer body = {0};
-    sizes_report_begin(&body, node, 0, 0, now_us);
+    sizes_report_begin(&body, node, 0, 0, 1, now_us);
     sizes_report_add(&body, 0, 5000, 0);
     for (size_t len = 0; len < body.len; len++)
         sizes_hear(node, slice_make(body.data, len), false, now_us);
