@@ -102,11 +102,11 @@ static void check_tallies(struct cache_clients *c, struct cluster_host *h, unsig
                        p, r->lasting_bytes, r->expiring_bytes, sum->lasting.bytes,
                        sum->expiring.bytes);
         if (index >= c->newest[p].index)
-            c->newest[p] = (struct newest){index, r->lasting_bytes + r->expiring_bytes};
+            c->newest[p] = (struct newest){index, r->lasting_bytes + r->sure_bytes};
     }
 }
 
-/* Returns the keyspace's size. */
+/* Returns the size without keys that have a short TTL, on which clocks may disagree. */
 static uint64_t check(struct cache_clients *c)
 {
     struct cluster_sim *sim = c->scene->sim;
@@ -260,7 +260,9 @@ bool cache_clients_ready(struct cache_clients *c)
         if (db < 0)
             return false;
         const struct keyspace_size size = sizes_of(h->node, (unsigned)db);
-        if (!size.known || size.bytes != bytes || bytes > h->node->keyspaces.limit[db].bytes)
+        world_trace(c->scene->sim->world, i, "size", {"known", size.known}, {"bytes", size.bytes},
+                    {"evictable", size.evictable_bytes}, {"recount", bytes});
+        if (!size.known || size.bytes < bytes || size.bytes > h->node->keyspaces.limit[db].bytes)
             return false;
     }
     return c->scene->waiting == 0;
