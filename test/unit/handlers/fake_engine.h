@@ -14,6 +14,7 @@
 #include "store/engine_limit.h"
 #include "store/engine_page.h"
 #include "store/engine_sieve.h"
+#include "store/engine_tally.h"
 
 #ifndef FAKE_PARTITIONS_MAX
 #define FAKE_PARTITIONS_MAX 16384
@@ -463,6 +464,11 @@ uint64_t engine_flushed_lsn(const struct engine *e)
 int64_t engine_keyspace_highest(const struct engine *e, unsigned half)
 {
     return -1;
+}
+
+bool engine_weighs(const struct engine *e, uint32_t keyspace)
+{
+    return false;
 }
 
 unsigned engine_pressure(const struct engine *e)

@@ -1,18 +1,20 @@
 /* What waits for eviction or for a count, and for how long. The test supplies the sizes. */
-#include "handlers/fake_fixture.h"
 #include "node/sizes.h"
 #include "node/timing.h"
+
+/* Last, since it declares `node`. */
+#include "handlers/fake_fixture.h"
 
 #define STEP_US 50000
 
 static void report(uint64_t bytes)
 {
     BUFFER_AUTO struct buffer out = {0};
-    sizes_report_begin(&out, node->node, 0, 0, node->mono_us);
+    sizes_report_begin(&out, node->node, 0, 0, 0, node->mono_us);
     for (unsigned p = 0; p < node->node->partitions; p++)
         sizes_report_add(&out, p, p == 0 ? bytes : 0, p == 0 ? bytes : 0);
     sizes_hear(node->node, buffer_slice(&out), true, node->mono_us);
-    sizes_round(node->node, 0, 0, node->mono_us);
+    sizes_round(node->node, 0, node->mono_us);
 }
 
 static struct slice after(uint64_t us)
