@@ -413,6 +413,11 @@ static int plan_limit(const struct restore *r, const struct backup_keyspace *k, 
             "nothing was restored: keyspace %s has POLICY %s, and could evict keys during the "
             "restore. Remove its limit first: `torc keyspace alter %s maxsize 0`.",
             p->name, there->policy, p->name);
+    if (there->bytes != 0 && k->sum.bytes > there->bytes && r->options->only.match == NULL)
+        return failure_set(failure, ST_LIMIT,
+                           "nothing was restored: the keys of keyspace %s exceed its MAXSIZE here. "
+                           "Raise or remove its limit first: `torc keyspace alter %s maxsize 0`.",
+                           p->name, p->name);
     if (k->limit.bytes == 0 || there->bytes != 0)
         return 0;
     p->gets_limit = !p->exists || (r->whole && !r->options->merge && !r->options->only.missing);

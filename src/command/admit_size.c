@@ -1,6 +1,7 @@
 #include "command/admit_size.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/number.h"
 #include "call/db_number.h"
@@ -10,8 +11,10 @@
 #include "node/sizes.h"
 #include "node/timing.h"
 
-#define LAG_PERCENT 125 /* of the limit: above it, writers wait for eviction */
-#define POLL_US     20000
+#define LAG_PERCENT       125 /* of the limit: above it, writers wait for eviction */
+#define RESERVE_PART      4   /* of the limit: what moves may add to a full keyspace */
+#define RESERVE_BYTES_MIN (64 << 20)
+#define POLL_US           20000
 
 /* in order of increasing severity */
 enum obstacle { OBSTACLE_NONE, OBSTACLE_LAG, OBSTACLE_FULL, OBSTACLE_TOO_LARGE };
@@ -27,7 +30,13 @@ static enum obstacle obstacle_of(const struct node *node, unsigned db, uint64_t 
     const struct keyspace_size size = sizes_of(node, db);
     if (size_limit_is_full(limit, size.bytes, size.evictable_bytes))
         return OBSTACLE_FULL;
-    return size.bytes > limit.bytes * LAG_PERCENT / 100 ? OBSTACLE_LAG : OBSTACLE_NONE;
+    return size.fresh_bytes > limit.bytes * LAG_PERCENT / 100 ? OBSTACLE_LAG : OBSTACLE_NONE;
+}
+
+static bool reserve_is_spent(const struct node *node, unsigned db)
+{
+    uint64_t bytes = sizes_of(node, db).grown_bytes;
+    return bytes > RESERVE_BYTES_MIN && bytes > node->keyspaces.limit[db].bytes / RESERVE_PART;
 }
 
 /* Counts a refusal, and writes its error. */
@@ -50,8 +59,10 @@ static void note_refusal(struct shard *shard, unsigned db, enum obstacle obstacl
 
 /* As at Redis' maxmemory, EXPIRE, RENAME and the like are no additions. etcd's store has no size.
  */
-static bool is_addition(const struct command *cmd)
+static bool is_addition(const struct node *node, unsigned db, const struct command *cmd)
 {
+    if (cmd->does == DO_xgroup_create || cmd->does == DO_xgroup_createconsumer)
+        return reserve_is_spent(node, db);
     return (cmd->flags & (CMD_DENYOOM | CMD_OTHER_DB)) && !(cmd->flags & CMD_MOVES) &&
            cmd->first > 0 && cmd->group != GROUP_ETCD;
 }
@@ -71,7 +82,7 @@ static void judge_command(void *ctx, const struct command *cmd, const struct sli
 {
     struct finding *f = ctx;
     bool script = (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
-    if (!script && !is_addition(cmd))
+    if (!script && !is_addition(f->shard->node, db, cmd))
         return;
     uint64_t bytes = refusal_extended_bytes(cmd, argv, argc);
     for (int i = 1; i < argc && !script; i++)
@@ -107,28 +118,39 @@ static struct finding judge(const struct call *c, bool weighed)
     return f;
 }
 
+static bool is_numbered(const struct call *c)
+{
+    return c->command->does == DO_req || c->wrap == WRAP_REQUEST;
+}
+
 static void refuse(struct call *c, const struct finding *f)
 {
     char text[REFUSAL_TEXT_BYTES];
     note_refusal(c->shard, f->db, f->obstacle, text);
     if (f->exec)
         multi_discard(c->session);
-    reply_error(c, "%s%s", f->exec ? REFUSAL_EXEC_TEXT "of: " : "", text);
+    if (f->obstacle == OBSTACLE_LAG && is_numbered(c)) /* an earlier copy may have run */
+        reply_error(c, "TRYAGAIN %s", text + strlen("OOM "));
+    else
+        reply_error(c, "%s%s", f->exec ? REFUSAL_EXEC_TEXT "of: " : "", text);
     c->front->stats[c->command->id].rejected++;
 }
 
-/* Returns false once the command has waited for cluster-timeout. */
+/* Returns false once the command has waited for cluster-timeout. The writes behind it then fail at
+ * once, or a pipeline would wait that long for each. */
 static bool awaits_eviction(struct session *s)
 {
     struct node *node = s->front->node;
     uint64_t now_us = front_now_us(s->front), timeout_us = timing_command_us(node);
-    /* A wait that ended with the removal of the limit has left its time behind. */
+    /* An older time is left over from an earlier wait. */
     if (s->eviction_since_us == 0 || now_us - s->eviction_since_us > 2 * timeout_us) {
         s->eviction_since_us = now_us;
         metrics_add(&node->metrics[s->shard->id].writes_slowed, 1);
     }
-    if (now_us - s->eviction_since_us >= timeout_us)
+    if (now_us - s->eviction_since_us >= timeout_us) {
+        s->eviction_since_us = now_us - timeout_us;
         return false;
+    }
     if (!gather_first(s))
         session_delay(s, POLL_US);
     return true;
@@ -138,10 +160,12 @@ enum verdict admit_size(struct session *s, struct call *c)
 {
     if (c->command->flags & CMD_READONLY)
         return VERDICT_RUN;
-    const struct finding f = judge(c, c->command->does == DO_req || c->wrap == WRAP_REQUEST);
+    const struct finding f = judge(c, is_numbered(c));
     if (f.obstacle == OBSTACLE_LAG && awaits_eviction(s))
         return VERDICT_PARKED;
-    s->eviction_since_us = 0;
+    if (s->eviction_since_us != 0 && f.obstacle != OBSTACLE_LAG &&
+        obstacle_of(c->node, c->db, 0) != OBSTACLE_LAG)
+        s->eviction_since_us = 0;
     if (f.obstacle == OBSTACLE_NONE)
         return VERDICT_RUN;
     refuse(c, &f);
@@ -179,11 +203,14 @@ void admit_size_weigh(struct overlay_rows *rows, struct call *c, const struct ke
     int db = limited_db(c->node, key);
     if (db < 0)
         return;
-    bool adds = after != NULL && is_addition(c->command);
+    bool adds = after != NULL && is_addition(c->node, (unsigned)db, c->command);
     enum obstacle obstacle =
         obstacle_of(c->node, (unsigned)db, adds && !record_typed(after) ? after->value.len : 0);
+    /* A script has waited only for the keyspace that it began in. */
+    if (obstacle == OBSTACLE_LAG && !(c->in_script && rows->outer->db != (unsigned)db))
+        obstacle = OBSTACLE_NONE;
     /* A keyspace that fills during the run takes the request, or half a move would be weighed. */
-    if (obstacle < OBSTACLE_FULL)
+    if (obstacle == OBSTACLE_NONE)
         w->admitted |= UINT64_C(1) << db;
     if (obstacle != OBSTACLE_TOO_LARGE && (w->admitted >> db & 1))
         return;
@@ -204,7 +231,8 @@ bool admit_size_refuses(struct overlay_rows *rows, struct shard *shard)
         return false;
     w->weight.measures = true;
     w->weight.most = RESERVE_ADDS;
-    if (w->obstacle == OBSTACLE_FULL && reserve_need(&w->weight) != RESERVE_ADDS)
+    if (w->obstacle != OBSTACLE_TOO_LARGE && reserve_need(&w->weight) != RESERVE_ADDS &&
+        (w->weight.grown_bytes <= 0 || !reserve_is_spent(shard->node, w->db)))
         return false;
     char text[REFUSAL_TEXT_BYTES];
     note_refusal(shard, w->db, w->obstacle, text);

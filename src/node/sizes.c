@@ -22,10 +22,12 @@ struct part {
 struct space {
     /* Atomics, which are read without the lock. */
     uint64_t incarnation, evictions, evictions_here, known;
-    uint64_t kept_bytes, evictable_bytes;    /* together the size */
+    uint64_t kept_bytes, evictable_bytes; /* together the size */
+    uint64_t fresh_bytes, grown_bytes;
     uint64_t wanted_until_us, asks_until_us; /* by any node; by this one */
 
-    struct part *parts; /* one for a home, else by partition; NULL: it is not measured */
+    struct part *parts;    /* one for a home, else by partition; NULL: it is not measured */
+    uint64_t lowest_bytes; /* known since it became full; 0: none */
     unsigned count;
     uint64_t round; /* this and `limit`: what `pace` is for */
     struct size_limit limit;
@@ -79,6 +81,8 @@ struct keyspace_size sizes_of(const struct node *node, unsigned db)
     if (get(&s->incarnation) != node_keyspace(node, db))
         return size;
     size.known = get(&s->known);
+    size.fresh_bytes = get(&s->fresh_bytes);
+    size.grown_bytes = get(&s->grown_bytes);
     size.evictable_bytes = get(&s->evictable_bytes);
     size.bytes = size.evictable_bytes + get(&s->kept_bytes);
     return size;
@@ -108,6 +112,9 @@ static void clear(struct space *s)
 {
     set(&s->known, false);
     set(&s->kept_bytes, 0);
+    set(&s->fresh_bytes, 0);
+    set(&s->grown_bytes, 0);
+    s->lowest_bytes = 0;
     set(&s->evictable_bytes, 0);
     free(s->parts);
     s->parts = NULL;
@@ -209,13 +216,20 @@ static uint64_t ungranted(const struct space *s, const struct part *p)
 
 static void publish(struct space *s, uint64_t now_us)
 {
-    uint64_t bytes = 0, evictable_bytes = 0;
+    uint64_t bytes = 0, evictable_bytes = 0, fresh_bytes = 0;
     bool known = true;
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         bytes += p->bytes;
         evictable_bytes += evictable(s, p);
+        fresh_bytes += now_us < p->fresh_until_us ? p->bytes : 0;
         known &= now_us < p->fresh_until_us;
     }
+    if (s->limit.bytes == 0 || !size_limit_is_full(s->limit, bytes, evictable_bytes))
+        s->lowest_bytes = 0;
+    else if (s->lowest_bytes == 0 ? known : bytes < s->lowest_bytes)
+        s->lowest_bytes = bytes;
+    set(&s->grown_bytes, s->lowest_bytes != 0 ? bytes - s->lowest_bytes : 0);
+    set(&s->fresh_bytes, fresh_bytes);
     set(&s->kept_bytes, bytes - evictable_bytes);
     set(&s->evictable_bytes, evictable_bytes);
     set(&s->known, known);

@@ -26,6 +26,8 @@
 struct keyspace_size {
     uint64_t bytes;
     uint64_t evictable_bytes; /* by its policy */
+    uint64_t fresh_bytes;     /* the part of `bytes` that eviction goes by */
+    uint64_t grown_bytes;     /* above its lowest size since it became full */
     uint64_t evictions;       /* on all nodes, as heard since this node's start */
     uint64_t evictions_here;  /* those by this node */
     bool known;               /* all partitions have a fresh count */

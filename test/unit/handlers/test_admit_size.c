@@ -37,12 +37,45 @@ static void test_writers_wait_for_eviction(void **state)
         assert_int_equal(ask(client, writes[i]).len, 0);
         assert_int_equal(after(timing_command_us(node->node) - STEP_US).len, 0);
         assert_true(contains(after(STEP_US), "eviction does not keep up"));
+        assert_true(contains(ask(client, writes[i]), "-OOM"));
 
+        after(timing_command_us(node->node) + STEP_US);
         assert_int_equal(ask(client, writes[i]).len, 0);
         assert_int_equal(after(STEP_US).len, 0);
         report(1250);
         assert_true(contains(after(STEP_US), "+OK"));
     }
+}
+
+static void test_other_writers_while_eviction_lags(void **state)
+{
+    ask(client,
+        "KEYSPACE ALTER 0 MAXSIZE 1000 POLICY allkeys-lru FORCE\r\nSESSION NEW\r\nSELECT 1");
+    report(2000);
+    assert_true(contains(
+        ask(client, "EVAL \"redis.call('SELECT', 0) redis.call('SET', 'k', 'v')\" 0"), "-OOM"));
+    ask(client, "SELECT 0\r\nREQ 1 INCR n");
+    assert_true(contains(after(timing_command_us(node->node)), "-TRYAGAIN keyspace 0"));
+
+    after(SIZES_FRESH_US); /* nothing is evicted by an old report, so nobody waits for that */
+    sizes_round(node->node, 0, node->mono_us);
+    fake_expect(client, "REQ 1 INCR n\r\n", ":1\r\n");
+}
+
+static void test_moves_have_a_bounded_reserve(void **state)
+{
+    static const char grows[] = "EVAL \"redis.call('LPOP', 'q') return redis.call('RPUSH', 'done', "
+                                "string.rep('x', 99))\" 0";
+    const uint64_t full = 1 << 30, reserve = 64 << 20;
+    ask(client, "RPUSH q a b c d\r\nKEYSPACE ALTER 0 MAXSIZE 1000");
+    report(full);
+    report(full + reserve);
+    assert_true(contains(ask(client, grows), ":1"));
+    fake_expect(client, "XGROUP CREATE s g 0 MKSTREAM\r\n", "+OK\r\n");
+    report(full + reserve + 1);
+    assert_true(contains(ask(client, grows), "-OOM"));
+    assert_true(contains(ask(client, "XGROUP CREATE s h 0"), "-OOM"));
+    assert_true(contains(ask(client, "MULTI\r\nLPOP done\r\nINCR n\r\nEXEC"), ":1"));
 }
 
 static void test_alter_waits_for_the_count(void **state)
@@ -67,6 +100,8 @@ static void test_alter_waits_for_the_count(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_other_writers_while_eviction_lags, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_moves_have_a_bounded_reserve, setup, teardown),
         cmocka_unit_test_setup_teardown(test_writers_wait_for_eviction, setup, teardown),
         cmocka_unit_test_setup_teardown(test_writers_wait_for_eviction, setup_sharded, teardown),
         cmocka_unit_test_setup_teardown(test_alter_waits_for_the_count, setup, teardown),
