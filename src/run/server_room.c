@@ -16,6 +16,8 @@
 #define LOG_PART           16  /* of the room: so much of the log is written between flushes */
 #define LOG_BYTES_MIN      (UINT64_C(4) << 20)
 #define LOG_MEMORY_PART    4 /* of the memory: in a cluster, at most so much log is not flushed */
+#define LOG_ROOM_PART      3 /* of the room that is not kept: a cluster's log stays below that, */
+#define LOG_SEGMENTS_MIN   4 /* or this */
 #define COPIED_SEGMENTS    2 /* of the log, where what is overwritten takes new blocks */
 #define RESERVE_PART       4 /* of a segment: so much may moves add to a short disk */
 #define SETTLE_MS          2000 /* until other leaders have heard of a short disk, and add no more */
@@ -138,6 +140,17 @@ static uint64_t unflushed_log_bytes_max(const struct server *server)
     return datadir_cluster(&server->dir) != 0 && fits < bytes ? fits : bytes;
 }
 
+/* An idle group keeps the log until its state is written anew. A short disk has no room for that.
+ */
+static uint64_t log_room_bytes(const struct server *server, const struct room *r)
+{
+    if (r->is_short)
+        return 0;
+    uint64_t least_bytes = LOG_SEGMENTS_MIN * (uint64_t)server->settings->log_segment_bytes;
+    uint64_t bytes = (r->free_bytes - r->kept_bytes) / LOG_ROOM_PART;
+    return bytes > least_bytes ? bytes : least_bytes;
+}
+
 /* The less room there is, the less of it is taken by what only makes writing faster. */
 static void make_do(struct server *server, const struct room *r)
 {
@@ -146,6 +159,7 @@ static void make_do(struct server *server, const struct room *r)
     atomic_store_explicit(&server->shared.log_bytes,
                           log_bytes < log_bytes_max ? log_bytes : log_bytes_max,
                           memory_order_relaxed);
+    atomic_store(&server->shared.log_room_bytes, log_room_bytes(server, r));
     committer_lean(server->shared.committer, server->room.segment_lent ? LOG_LEAN_LAST
                                              : r->near                 ? LOG_LEAN_READY
                                                                        : LOG_LEAN_NOT);

@@ -8,8 +8,9 @@
  * What is kept: level 0 of the cold tier and at most 1 GiB of the other levels, twice what is
  * unflushed, a segment of the log, and the ballast (host/ballast.h). On a small disk that is about
  * as much as there is data. Before it comes to that the server makes do with less: it flushes
- * sooner, compacts sooner, and keeps no spare segments of the log. And on a node alone writers
- * wait, for some seconds at most, while a compaction is under way, which gives back what it read.
+ * sooner, compacts sooner, and keeps a shorter log, without spare segments. And on a node alone
+ * writers wait, for some seconds at most, while a compaction is under way, which gives back what it
+ * read.
  *
  * Moves (command/reserve.h) go on until the cold tier has grown by a quarter of a segment since the
  * disk became short, or the log has no next segment. What reserve_charge() is told counts at once.

@@ -17,13 +17,16 @@
 static void rewrite(struct shard_thread *t, uint64_t end_lsn, uint64_t cut_lsn)
 {
     struct shard_groups *g = &t->groups;
-    if (end_lsn - cut_lsn < g->log_bytes_max || end_lsn < g->rewrite_next_lsn)
+    uint64_t room_bytes = atomic_load_explicit(&t->shared->log_room_bytes, memory_order_relaxed);
+    uint64_t bytes_max =
+        room_bytes != 0 && room_bytes < g->log_bytes_max ? room_bytes : g->log_bytes_max;
+    if (end_lsn - cut_lsn < bytes_max || end_lsn < g->rewrite_next_lsn)
         return;
     /* The copies of what followers hold must not be the reason for the next rewrite. */
     g->rewrite_next_lsn = end_lsn + g->log_segment_bytes +
                           __atomic_load_n(&t->shard->node->log_kept, __ATOMIC_RELAXED);
     shard_flush(t->shard);
-    groups_rewrite(g->groups, end_lsn - g->log_bytes_max / 2);
+    groups_rewrite(g->groups, end_lsn - bytes_max / 2);
 }
 
 /* A log that has lent its spare needs its old segments back, long before log_bytes_max. Only what

@@ -48,6 +48,7 @@ struct shard_thread_shared {
     unsigned count;
     atomic_bool segment_lent;              /* to deletes on a full disk: server_room.h */
     _Atomic uint64_t log_bytes;            /* engine_log_bytes() of all */
+    _Atomic uint64_t log_room_bytes;       /* what the disk lets the whole log take; 0: no limit */
     _Atomic uint64_t grown_bytes;          /* by all tables, since a shard checked the heap */
     atomic_uint clients;                   /* connected, all threads */
     atomic_uint clients_max;               /* what descriptors allow, beside max-clients */
