@@ -14,6 +14,7 @@
 #define SHARED_KEYS   240 /* every eighth is a list */
 #define OWN_KEYS      24  /* of each client, behind the shared ones */
 #define KEYS          (SHARED_KEYS + CLIENTS * OWN_KEYS)
+#define BURST_KEYS    12
 #define VALUE_BYTES   100
 #define LIMIT_BYTES   20000
 #define ROOMY_BYTES   (KEYS * 400)
@@ -219,11 +220,11 @@ static void ask(struct queue_client *a)
         return;
     }
     ask_own(client);
-    if (c->kind == KIND_GROWING)
+    if (c->kind != KIND_GROWING)
+        ask_mixed(a);
+    for (unsigned n = 0; c->kind == KIND_GROWING && n < BURST_KEYS; n++)
         queue_send(a, NULL, 0, "SET k%u %0*u " LONG_TTL, queue_draw(c->scene, SHARED_KEYS),
                    VALUE_BYTES, 0);
-    else
-        ask_mixed(a);
 }
 
 /* --- the run --- */

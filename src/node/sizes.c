@@ -167,7 +167,7 @@ static void hear_part(struct space *s, struct reader *r, unsigned age_bits, uint
     struct part *p = &s->parts[s->count > 1 ? partition : 0];
     if (bytes > PART_BYTES_MAX || expiring_bytes > bytes)
         p->fresh_until_us = 0;
-    else
+    else if (!PLANTED(evict_by_stale_report) || now_us >= p->fresh_until_us)
         *p = (struct part){bytes, expiring_bytes, 0, now_us + SIZES_FRESH_US, age_bits};
 }
 
@@ -233,7 +233,7 @@ static struct sizes_pace grant(struct space *s, uint64_t now_us)
 {
     uint64_t bytes = 0, evictable_bytes = 0, bytes_by_age[AGE_BITS_MAX + 1] = {0};
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
-        if (now_us >= p->fresh_until_us && !PLANTED(evict_by_stale_report))
+        if (now_us >= p->fresh_until_us)
             continue;
         bytes += p->bytes - p->granted_bytes;
         evictable_bytes += ungranted(s, p);

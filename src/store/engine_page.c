@@ -105,6 +105,8 @@ int scan_page(struct scan_impl *s)
         s->e->tier->ops->iter_close(p.it);
         tidy(&p);
     }
+    s->dead = p.dead;
+    s->cold_dead = p.cold_dead < p.dead ? p.cold_dead : p.dead;
     buffer_free(&p.start);
     buffer_free(&p.end);
     return st == ST_NOTFOUND ? 0 : st;

@@ -158,13 +158,14 @@ struct engine_drop {
 
 struct engine_reclaim {
     enum { RECLAIM_COUNTS, RECLAIM_FLUSHES, RECLAIM_TIDIES } state;
-    uint64_t rows;         /* freed since it last flushed */
-    uint64_t checked_rows; /* `rows` at the last check */
-    uint64_t due_ms;       /* of the next check */
-    uint64_t lsn;          /* that it waits for */
-    unsigned repeats;      /* compactions that it will still ask for */
-    uint64_t repeat_ms;    /* when the next of them is due */
-    uint64_t least_bytes;  /* the tier's smallest size since the flush */
+    uint64_t rows;                    /* freed since it last flushed */
+    uint64_t passed_hot, passed_cold; /* engine_reclaim_passed() */
+    uint64_t checked_rows;            /* `rows` at the last check */
+    uint64_t due_ms;                  /* of the next check */
+    uint64_t lsn;                     /* that it waits for */
+    unsigned repeats;                 /* compactions that it will still ask for */
+    uint64_t repeat_ms;               /* when the next of them is due */
+    uint64_t least_bytes;             /* the tier's smallest size since the flush */
     struct work work;
 };
 
@@ -402,6 +403,8 @@ void engine_flushes_read(struct engine *e); /* nobody does any more */
 /* Drops. */
 void engine_drops_turn(struct engine *e);
 void engine_reclaim_turn(struct engine *e);
+/* A page of weights has passed so many dead rows in the table and in the tier. */
+void engine_reclaim_passed(struct engine *e, uint64_t hot, uint64_t cold, uint64_t live);
 /* Accounts for the put or delete of a tree node. `tally` is that of its keyspace. */
 void engine_reclaim_note(struct engine *e, const struct engine_tally *tally,
                          const struct table_before *before, const struct record *after);

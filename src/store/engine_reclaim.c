@@ -13,8 +13,13 @@
 
 /* A requested compaction moves tombstones down by only one level. So the request is repeated until
  * the tier fails to shrink REPEATS times in a row, once for each possible level. */
-#define REPEATS   6
-#define REPEAT_MS 10000
+#define REPEATS         6
+#define REPEAT_MS       10000
+
+#define PASSED_ROWS_MIN 500000 /* passing them costs as much as the smallest flush or compaction \
+                                */
+#define PASSED_ROW_BYTES 32    /* and each further one as much as writing these */
+#define PASSED_FOR_LIVE  4 /* dead rows in the table that cost less than a live one in the tier */
 
 static uint64_t rows_of(uint64_t bytes)
 {
@@ -67,6 +72,29 @@ static void tidy_begin(struct engine *e)
     r->state = RECLAIM_TIDIES;
     r->work = (struct work){.run = tidy_run, .done = tidy_done, .klass = WORK_FLUSH};
     engine_submit(e, &r->work);
+}
+
+/* Eviction passes its own tombstones in each lap. They are cleared away once that has cost as much
+ * as clearing them does. */
+void engine_reclaim_passed(struct engine *e, uint64_t hot, uint64_t cold, uint64_t live)
+{
+    struct engine_reclaim *r = &e->reclaim;
+    uint64_t checks = r->passed_cold / PASSED_ROWS_MIN;
+    r->passed_hot += hot > PASSED_FOR_LIVE * live ? hot - PASSED_FOR_LIVE * live : 0;
+    r->passed_cold += cold > live ? cold - live : 0;
+    if (r->passed_hot > PASSED_ROWS_MIN + table_active_bytes(e->table) / PASSED_ROW_BYTES) {
+        r->passed_hot = 0;
+        e->flush_wanted = true;
+    }
+    if (r->passed_cold / PASSED_ROWS_MIN == checks || r->state != RECLAIM_COUNTS)
+        return;
+    struct tier_stats stats;
+    e->tier->ops->stats(e->tier, &stats);
+    if (r->passed_cold > stats.disk_bytes / PASSED_ROW_BYTES) {
+        r->passed_cold = 0;
+        r->repeats += r->repeats == 0;
+        r->repeat_ms = 0;
+    }
 }
 
 void engine_reclaim_turn(struct engine *e)

@@ -47,6 +47,7 @@ struct scan_impl {
     /* the result */
     struct engine_row *rows;
     uint64_t count, cap, bytes;
+    uint64_t dead, cold_dead; /* rows that a page has passed; those of the tier */
     bool more;
     struct scan_block *blocks; /* bytes of the rows */
     uint8_t *at;               /* free room in the first block */
