@@ -196,6 +196,7 @@ static const struct session_host_ops host_ops = {
     .close = host_close,
     .ended = host_ended,
     .left_us = host_left_us,
+    .gone = peer_has_closed,
     .output = host_output,
     .has_room = host_has_room,
 };

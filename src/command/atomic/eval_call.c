@@ -9,6 +9,7 @@
 #include "command/atomic/eval_private.h"
 #include "command/dispatch.h"
 #include "command/pubsub/pubsub.h"
+#include "command/session_state.h"
 #include "command/tracking/tracker.h"
 #include "ring/slot.h"
 
@@ -19,10 +20,28 @@
 #define LEARN_TIMES 3
 #define NOT_ALLOWED "ERR This Redis command is not allowed from script"
 
+static bool client_is_gone(const struct call *c)
+{
+    const struct session *s = c->session;
+    if (s != NULL)
+        return s->ops->gone != NULL && s->ops->gone(s->fd);
+    const struct session_client *client = c->script->client;
+    return client != NULL && (__atomic_load_n(&client->closed, __ATOMIC_RELAXED) ||
+                              (client->gone != NULL && client->gone(client->fd)));
+}
+
+/* Even a script that calls nothing comes here, so this also stops one whose client has gone. */
 static uint64_t now_ns(void *context)
 {
-    const struct eval_run *run = context;
-    return front_now_us(run->eval->front) * 1000;
+    struct eval_run *run = context;
+    uint64_t ns = front_now_us(run->eval->front) * 1000;
+    if (unlikely(run->look_ns != 0 && ns >= run->look_ns)) {
+        run->look_ns = ns + EVAL_LOOK_NS;
+        run->unwanted |= client_is_gone(run->rows->outer);
+        if (run->unwanted)
+            script_hurry(run->script, 0);
+    }
+    return ns;
 }
 
 static uint64_t ran_ns(void *context)
@@ -252,16 +271,15 @@ static bool is_null(struct slice reply)
     return slice_equal(reply, slice_str("$-1\r\n")) || slice_equal(reply, slice_str("_\r\n"));
 }
 
-/* redis.acl_check_cmd() */
-static struct slice right_of(const struct call *outer, const struct command *cmd,
-                             const struct script_call *call)
+/* Unlike permit_called(), this logs and audits nothing. */
+static bool has_right(const struct call *outer, const struct command *cmd,
+                      const struct script_call *call)
 {
     int arg;
     bool fits = cmd->does != DO_none && command_arity_ok(cmd, call->argc);
-    bool may = outer->caller == NULL || outer->caller->user->unrestricted ||
-               (fits &&
-                rights_check(outer->caller->user, cmd, call->argv, call->argc, &arg) == RIGHTS_YES);
-    return slice_str(may ? ":1\r\n" : ":0\r\n");
+    return outer->caller == NULL || outer->caller->user->unrestricted ||
+           (fits &&
+            rights_check(outer->caller->user, cmd, call->argv, call->argc, &arg) == RIGHTS_YES);
 }
 
 static struct slice call_reply(struct eval_run *run, struct call *sub)
@@ -332,10 +350,13 @@ static int on_call(void *context, const struct script_call *call, struct slice *
     bool own;
     const char *why = call_error(run, cmd, call, &own);
     if (call->asks_right) {
-        *ret_reply = cmd == NULL ? error_reply(e, why) : right_of(outer, cmd, call);
+        *ret_reply = cmd == NULL ? error_reply(e, why)
+                                 : slice_str(has_right(outer, cmd, call) ? ":1\r\n" : ":0\r\n");
         return 0;
     }
-    if (why == NULL)
+    if (why == NULL && unlikely(run->rows->place.scouts))
+        why = has_right(outer, cmd, call) ? NULL : NOT_ALLOWED;
+    else if (why == NULL)
         why = permit_called(outer, &e->audited, cmd, call->argv, call->argc, denial);
     eval_called_clear(e);
     if (overlay_bytes(run->rows->overlay) > call_write_bytes_max(outer->node))
