@@ -83,7 +83,8 @@ bool read_ahead(struct read_ahead *a, const struct call *next)
         return false;
     if (may_run_dry(next))
         run_dry(a, *next);
-    else if (!(next->command->flags & CMD_BLIND))
+    else if (!(next->command->flags & CMD_BLIND) ||
+             (a->shard->node->keyspaces.limited >> next->db & 1))
         for (int i = 0; i < next->key_count; i++) {
             const struct key key = call_key_needed(next, &next->keys[i].key);
             look(a, &key, &record);

@@ -207,10 +207,18 @@ static bool histories_resident(struct call *c)
     return c->status == 0;
 }
 
+static inline bool may_need_old_rows(const struct call *c)
+{
+    return c->node->keyspaces.histories != 0 ||
+           (metrics_read(&c->node->sizes_measured) >> c->db & 1) ||
+           (c->command->flags & (CMD_OTHER_DB | CMD_SESSION));
+}
+
 static inline void run_handler(struct call *c)
 {
     const struct command *cmd = c->command;
-    if (c->key_count > 0 && history_resident_needed(c->node) && !histories_resident(c))
+    if (c->key_count > 0 && history_resident_needed(c->node) && may_need_old_rows(c) &&
+        !histories_resident(c))
         return;
     bool atomic = (cmd->flags & CMD_WRITE) && (c->key_count > 1 || (cmd->flags & CMD_ATOMIC));
     if (atomic)

@@ -6,8 +6,11 @@
 #include "base/planted.h"
 #include "base/reader.h"
 
-#define FORMAT         9
-#define ROW_BYTES      18
+#define FORMAT    9
+#define ROW_BYTES 26
+#define LATE_US   200000
+#define DRIFT_US \
+    10000 /* for each report: clocks drift, and a lasting delay becomes the usual one */
 #define AGE_BITS_MAX   64
 #define EXCESS_PARTS   5
 #define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
@@ -16,7 +19,9 @@ struct part {
     uint64_t bytes, expiring_bytes;
     uint64_t granted_bytes; /* for eviction, by the rounds since the report */
     uint64_t fresh_until_us;
-    unsigned age_bits; /* the length of its age_ms */
+    uint64_t term;
+    uint64_t offset_us; /* this clock less the leader's, by its quickest report; wraps around */
+    unsigned age_bits;  /* the length of its age_ms */
 };
 
 struct space {
@@ -155,27 +160,41 @@ void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db
     buffer_append_u8(out, now_us < get(&node->sizes->spaces[db].asks_until_us));
     buffer_append_u64(out, evictions);
     buffer_append_u64(out, age_ms);
+    buffer_append_u64(out, now_us);
 }
 
-void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
+void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uint64_t bytes,
                       uint64_t expiring_bytes)
 {
     buffer_append_u16(out, (uint16_t)partition);
+    buffer_append_u64(out, term);
     buffer_append_u64(out, bytes);
     buffer_append_u64(out, expiring_bytes);
 }
 
-static void hear_part(struct space *s, struct reader *r, unsigned age_bits, uint64_t now_us)
+/* `heard` has what the report's head says. */
+static void hear_part(struct space *s, struct reader *r, struct part heard, uint64_t now_us)
 {
     unsigned partition = reader_u16(r);
-    uint64_t bytes = reader_u64(r), expiring_bytes = reader_u64(r);
+    heard.term = reader_u64(r);
+    heard.bytes = reader_u64(r);
+    heard.expiring_bytes = reader_u64(r);
     if (s->count > 1 && partition >= s->count)
         return;
     struct part *p = &s->parts[s->count > 1 ? partition : 0];
-    if (bytes > PART_BYTES_MAX || expiring_bytes > bytes)
+    if (now_us < p->fresh_until_us && (heard.term < p->term || PLANTED(evict_by_stale_report)))
+        return;
+    if (heard.bytes > PART_BYTES_MAX || heard.expiring_bytes > heard.bytes) {
         p->fresh_until_us = 0;
-    else if (!PLANTED(evict_by_stale_report) || now_us >= p->fresh_until_us)
-        *p = (struct part){bytes, expiring_bytes, 0, now_us + SIZES_FRESH_US, age_bits};
+        return;
+    }
+    int64_t late_us = heard.term == p->term ? (int64_t)(heard.offset_us - p->offset_us) : 0;
+    uint64_t sure_bytes = p->bytes - p->granted_bytes;
+    if (late_us > DRIFT_US)
+        heard.offset_us = p->offset_us + DRIFT_US;
+    if (late_us > LATE_US && heard.bytes > sure_bytes)
+        heard.granted_bytes = heard.bytes - sure_bytes;
+    *p = heard;
 }
 
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us)
@@ -185,6 +204,10 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
     uint32_t incarnation = reader_u32(&r);
     bool asks = reader_u8(&r);
     uint64_t evictions = reader_u64(&r), age_ms = reader_u64(&r);
+    const struct part heard = {.fresh_until_us = now_us + SIZES_FRESH_US,
+                               .offset_us = now_us - reader_u64(&r),
+                               .age_bits =
+                                   age_ms != 0 ? AGE_BITS_MAX - __builtin_clzll(age_ms) : 0};
     if (r.failed || format != FORMAT || db >= NODE_SPACES || r.left.len % ROW_BYTES != 0)
         return;
     struct space *s = lock(node, db);
@@ -195,7 +218,7 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
         set(&s->evictions, s->evictions + evictions);
         set(&s->evictions_here, s->evictions_here + (own ? evictions : 0));
         while (r.left.len > 0)
-            hear_part(s, &r, age_ms != 0 ? AGE_BITS_MAX - __builtin_clzll(age_ms) : 0, now_us);
+            hear_part(s, &r, heard, now_us);
     }
     unlock(node);
 }

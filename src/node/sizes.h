@@ -5,13 +5,14 @@
  * than SIZES_FRESH_US, keeps its last value in the size, and counts as empty for eviction.
  *
  * A round evicts a fifth of the excess. It expects all leaders to do their part, and lowers their
- * reports by that. So a report that is not renewed causes its excess to be evicted only once.
+ * reports by that. So a report that is not renewed causes its excess to be evicted only once. The
+ * same holds for reports that arrive late. Those of a deposed leader are ignored.
  *
  * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
  *
  *   u8 format 9 | u8 db | u32 incarnation | u8 1: count it | u64 evictions since the last report
- *   | u64 age_ms | to the end: u16 partition | u64 bytes, all ones if unknown | u64 those of keys
- * with a TTL
+ *   | u64 age_ms | u64 the sender's monotonic time, in microseconds | to the end:
+ *   u16 partition | u64 term | u64 bytes, all ones if unknown | u64 those of keys with a TTL
  *
  * Any thread may call these functions. */
 #pragma once
@@ -61,7 +62,8 @@ uint64_t sizes_wanted(const struct node *node, uint64_t now_us);
 /* age_ms: for how long the keys that the shard evicts have been unused; 0: not known yet. */
 void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
                         uint64_t evictions, uint64_t age_ms, uint64_t now_us);
-void sizes_report_add(struct buffer *out, unsigned partition, uint64_t bytes,
+/* term: above 0, and higher at each later leader. */
+void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uint64_t bytes,
                       uint64_t expiring_bytes);
 /* Ignores anything but a report on a current incarnation. */
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us);

@@ -11,8 +11,11 @@
 #define OLDEST_PART     3
 #define PAGE_ROWS_MIN   16
 #define PAGE_ROWS_MAX   1024
-#define BARREN_LAPS_MAX 3 /* then all keys are in constant use, and any may go */
-#define LAST_KEY_ROUNDS 3 /* until an excess of less than a key is evicted, on average */
+#define BARREN_LAPS_MAX 3    /* then all keys are in constant use, and any may go */
+#define LAST_KEY_ROUNDS 3    /* until an excess of less than a key is evicted, on average */
+#define DRY_ROUNDS_MAX  20   /* without a victim; then the lap hurries */
+#define ROUND_ROWS      8192 /* a round scans at most so many, */
+#define VICTIM_ROWS     64   /* and these for each key that is due */
 
 struct eviction {
     const struct weighed *of;
@@ -22,9 +25,13 @@ struct eviction {
     bool found;           /* the last page had a victim */
     unsigned barren_laps; /* ended since the last victim */
     int64_t due_bytes;    /* left of this round */
+    int64_t rows_left;    /* likewise */
+    unsigned dry_rounds;  /* since the last victim, in this lap */
+    bool hurries;         /* this lap spares no place */
+    bool lapped;          /* a lap has ended */
     uint64_t mean_bytes;
     uint64_t cutoff_ms;    /* keys that were last used by then go */
-    uint64_t age_ms;       /* of that time, when it was chosen; 0: no lap has ended yet */
+    uint64_t age_ms;       /* of that time, when it was chosen; 0: there is none yet */
     uint64_t usual_age_ms; /* of all shards */
     uint64_t spared;       /* keys in this lap, of which `samples` is a reservoir */
     uint64_t samples[SAMPLES];
@@ -58,13 +65,20 @@ static bool is_too_young(const struct eviction *x)
     return x->usual_age_ms == 0 || cutoff_age_ms(x) < x->usual_age_ms / 2;
 }
 
-static void lap_end(struct eviction *x)
+static void choose_cutoff(struct eviction *x)
 {
     size_t count = x->spared < SAMPLES ? x->spared : SAMPLES;
     qsort(x->samples, count, sizeof(x->samples[0]), by_time);
     x->cutoff_ms = count > 0 ? x->samples[(count - 1) / OLDEST_PART] : 0;
     x->age_ms = cutoff_age_ms(x);
-    x->spared = 0;
+}
+
+static void lap_end(struct eviction *x)
+{
+    choose_cutoff(x);
+    x->lapped = true;
+    x->hurries = false;
+    x->spared = x->dry_rounds = 0;
     x->hand.at = 0;
     if (++x->barren_laps > BARREN_LAPS_MAX || is_too_young(x)) {
         x->barren_laps = 0;
@@ -101,7 +115,8 @@ static void judge_row(struct eviction *x, const struct read_times *reads,
     uint64_t read_ms = read_times_get(reads, key_hash(node->hash_seed, w->incarnation, row->key));
     uint64_t written_ms = hlc_wall_ms(weight.stamp);
     uint64_t used_ms = read_ms > written_ms ? read_ms : written_ms;
-    if (!x->visited[x->hand.at] || (used_ms > x->cutoff_ms && x->barren_laps < BARREN_LAPS_MAX)) {
+    if (!(x->visited[x->hand.at] || x->hurries) ||
+        (used_ms > x->cutoff_ms && x->barren_laps < BARREN_LAPS_MAX)) {
         sample(x, used_ms);
         return;
     }
@@ -117,7 +132,8 @@ static void judge_page(struct eviction *x, const struct read_times *reads)
     while (n < x->hand.scan.row_count && x->due_bytes > 0)
         judge_row(x, reads, &x->hand.scan.rows[n++]);
     if (x->found)
-        x->barren_laps = 0;
+        x->barren_laps = x->dry_rounds = 0;
+    x->rows_left -= (int64_t)n;
     if (!weighed_walk_on(&x->hand, n))
         place_end(x, true);
 }
@@ -137,7 +153,7 @@ bool eviction_is_ready(const struct eviction *x)
         return false;
     bool may_move =
         x->hand.at < x->of->count ? !victims_are_many(&x->victims) : x->victims.bytes == 0;
-    return x->has_page || (x->due_bytes > 0 && !x->hand.waits && may_move);
+    return x->has_page || (x->due_bytes > 0 && x->rows_left > 0 && !x->hand.waits && may_move);
 }
 
 void eviction_step(struct eviction *x)
@@ -154,7 +170,7 @@ void eviction_step(struct eviction *x)
     x->has_page = false;
     if (sum == NULL || !weighed_leads(w, x->hand.at) || (has_page && x->page_failed))
         place_end(x, false);
-    else if (sum->lasting.keys + sum->expiring.keys == 0)
+    else if (weighed_evictable(w, sum).keys == 0)
         place_end(x, true);
     else if (has_page)
         judge_page(x, engine_read_times(e, w->incarnation));
@@ -174,10 +190,18 @@ static uint64_t share(uint64_t bytes, struct sizes_pace pace, struct weight_tota
 void eviction_round(struct eviction *x, struct sizes_pace pace, struct weight_total led)
 {
     victims_give_up(&x->victims);
+    if (x->due_bytes > 0 && ++x->dry_rounds > DRY_ROUNDS_MAX && x->spared >= SAMPLES) {
+        x->hurries = true;
+        x->dry_rounds = 0;
+        if (!x->lapped)
+            choose_cutoff(x);
+    }
     x->due_bytes = 0;
     if (pace.bytes == 0 || led.keys == 0 || !victims_may_go(x->of))
         return;
     x->mean_bytes = led.bytes / led.keys + 1;
+    x->rows_left =
+        (int64_t)(ROUND_ROWS + share(pace.bytes, pace, led) / x->mean_bytes * VICTIM_ROWS);
     x->usual_age_ms = pace.age_ms;
     /* A part of a key is a chance. Else each shard would evict a key for the smallest excess. */
     uint64_t chance = share(pace.bytes + x->mean_bytes / LAST_KEY_ROUNDS, pace, led);

@@ -4,7 +4,8 @@
  * and its last read (store/read_times.h). Each lap samples that time among the keys that it leaves.
  * The next lap evicts keys that were among the oldest third, and have not been used since. So an
  * eviction scans three to four rows, and the first lap frees nothing. Nor does the first visit to a
- * partition that this shard has begun to lead, since its reads went elsewhere.
+ * partition that this shard has begun to lead, since its reads went elsewhere. Both exceptions end
+ * after two seconds without a victim: a long first lap then goes by its samples so far.
  *
  * Where writes go to few partitions, other shards may hold only keys that are in use. So a shard
  * pauses while its victims would be far younger than those of the others.

@@ -109,10 +109,9 @@ static void count_step(struct space *s)
 
 /* --- a round --- */
 
-static void tell_others(struct space *s, struct slice report, bool has_news)
+static void tell_others(struct space *s, struct slice report, uint64_t hash, bool has_news)
 {
     const struct shard *shard = s->weighed.shard;
-    uint64_t hash = hash_bytes(0, report.data, report.len);
     if (!cluster_view_clustered(shard->view) ||
         (!has_news && hash == s->told_hash && shard->now_us < s->told_us + TELL_US))
         return;
@@ -127,16 +126,6 @@ static void tell_others(struct space *s, struct slice report, bool has_news)
             groups_tell(shard->node->groups[shard->id], members[i].id, &m);
 }
 
-static struct weight_total evictable_of(const struct weight_sum *sum, struct size_limit limit)
-{
-    if (sum == NULL || !size_limit_evicts(limit))
-        return (struct weight_total){0};
-    if (size_limit_is_volatile(limit))
-        return sum->expiring;
-    return (struct weight_total){sum->lasting.keys + sum->expiring.keys,
-                                 sum->lasting.bytes + sum->expiring.bytes};
-}
-
 /* Returns what is evictable in the partitions that this shard leads. *ret_keys: all that it holds.
  */
 static struct weight_total report(struct space *s, struct size_limit limit, uint64_t *ret_keys)
@@ -146,8 +135,8 @@ static struct weight_total report(struct space *s, struct size_limit limit, uint
     BUFFER_AUTO struct buffer body = {0};
     struct weight_total led = {0};
     uint64_t keys = 0, evictions = s->eviction != NULL ? eviction_take_count(s->eviction) : 0;
-    sizes_report_begin(&body, node, w->db, evictions,
-                       s->eviction != NULL ? eviction_age_ms(s->eviction) : 0, w->shard->now_us);
+    uint64_t age_ms = s->eviction != NULL ? eviction_age_ms(s->eviction) : 0;
+    sizes_report_begin(&body, node, w->db, evictions, age_ms, w->shard->now_us);
     size_t head_len = body.len;
     for (unsigned i = 0; i < w->count; i++) {
         const struct weight_sum *sum = weight_at(w, i);
@@ -155,8 +144,10 @@ static struct weight_total report(struct space *s, struct size_limit limit, uint
         keys += sum != NULL ? sum->lasting.keys + sum->expiring.keys : 0;
         if (!weighed_leads(w, i))
             continue;
-        const struct weight_total evictable = evictable_of(sum, limit);
+        const struct group *g = weighed_group(w, i);
+        const struct weight_total evictable = weighed_evictable(w, sum);
         sizes_report_add(&body, slot_place_partition(weighed_place(w, i), node->partitions),
+                         1 + (g != NULL ? raft_term(group_raft(g)) : 0),
                          sum != NULL ? sum->lasting.bytes + sum->expiring.bytes : SIZES_UNKNOWN,
                          sum != NULL ? sum->expiring.bytes : 0);
         led.keys += evictable.keys;
@@ -164,7 +155,8 @@ static struct weight_total report(struct space *s, struct size_limit limit, uint
     }
     sizes_hear(node, buffer_slice(&body), true, w->shard->now_us);
     if (body.len > head_len || evictions > 0 || limit.bytes == 0) /* the last may ask for a count */
-        tell_others(s, buffer_slice(&body), evictions > 0);
+        tell_others(s, buffer_slice(&body),
+                    hash_bytes(age_ms, body.data + head_len, body.len - head_len), evictions > 0);
     *ret_keys = keys;
     return led;
 }

@@ -19,6 +19,7 @@ struct victim {
     struct cold_rows row;
     struct engine_row_weight weight;
     uint64_t since_us;
+    uint64_t version; /* of the keyspaces and their limits */
     unsigned at;
     struct key key;
     uint8_t name[];
@@ -75,8 +76,9 @@ static void on_loaded(struct cold_rows *row, int st)
     const struct key header = key_for_header(&v->key);
     struct shard *s = w->shard;
     struct record record;
-    if (st == 0 && victims_may_go(w) && weighed_group(w, v->at) == NULL &&
-        weighed_leads(w, v->at) && shard_may_write(s, v->key.bytes.len) == 0 &&
+    if (st == 0 && v->version == node_keyspaces_version(s->node) && victims_may_go(w) &&
+        weighed_group(w, v->at) == NULL && weighed_leads(w, v->at) &&
+        shard_may_write(s, v->key.bytes.len) == 0 &&
         engine_look(s->engine, &header, &record) == 0 && record_live(&record, s->now_ms) &&
         (record.stamp == v->weight.stamp || PLANTED(evict_ignores_stamp))) {
         call_touch(&(struct call){.node = s->node, .shard = s, .front = w->front}, &v->key);
@@ -155,6 +157,7 @@ void victims_add(struct victims *all, unsigned i, struct slice key, struct engin
                          .row.done = on_loaded,
                          .weight = weight,
                          .since_us = w->shard->now_us,
+                         .version = node_keyspaces_version(w->shard->node),
                          .at = i,
                          .key = {.bytes = slice_make(v->name, key.len),
                                  .hash = key_hash(w->shard->node->hash_seed, w->incarnation, key),

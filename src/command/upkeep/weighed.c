@@ -58,6 +58,17 @@ bool weighed_leads(const struct weighed *w, unsigned i)
     return cluster_view_clustered(w->shard->view) ? g != NULL && group_settled(g) : g == NULL;
 }
 
+struct weight_total weighed_evictable(const struct weighed *w, const struct weight_sum *sum)
+{
+    const struct size_limit limit = w->shard->node->keyspaces.limit[w->db];
+    if (sum == NULL || !size_limit_evicts(limit))
+        return (struct weight_total){0};
+    if (size_limit_is_volatile(limit))
+        return sum->expiring;
+    return (struct weight_total){sum->lasting.keys + sum->expiring.keys,
+                                 sum->lasting.bytes + sum->expiring.bytes};
+}
+
 uint64_t weighed_head(struct slice key, struct slice value)
 {
     struct head head;

@@ -4,6 +4,7 @@
 
 #include "command/front_state.h"
 #include "store/engine.h"
+#include "store/weight_sum.h"
 
 struct group;
 
@@ -26,6 +27,9 @@ static inline uint16_t weighed_place(const struct weighed *w, unsigned i)
 struct group *weighed_group(const struct weighed *w, unsigned i); /* NULL on a standalone node */
 bool weighed_holds(const struct weighed *w, unsigned i);          /* its rows can be read here */
 bool weighed_leads(const struct weighed *w, unsigned i);
+
+/* What the policy may evict of a partition; `sum` may be NULL. */
+struct weight_total weighed_evictable(const struct weighed *w, const struct weight_sum *sum);
 
 /* A collection weighs as much as its head and leaves. etcd's store weighs nothing. */
 engine_head_weight weighed_head;

@@ -8,12 +8,14 @@
 #include <cmocka.h>
 
 static struct node *node;
-static uint64_t now_us;
+static uint64_t now_us, late_us, term;
 
 static int setup(void **state)
 {
     assert_int_equal(node_create(&(struct node_options){.shards = 1, .partitions = 2}, &node), 0);
     node->keyspaces.limit[0] = (struct size_limit){1000, SIZE_ALLKEYS_LRU};
+    late_us = 0;
+    term = 2;
     return 0;
 }
 
@@ -26,8 +28,8 @@ static int teardown(void **state)
 static void report(unsigned partition, uint64_t bytes, uint64_t expiring_bytes)
 {
     BUFFER_AUTO struct buffer body = {0};
-    sizes_report_begin(&body, node, 0, 0, 1, now_us);
-    sizes_report_add(&body, partition, bytes, expiring_bytes);
+    sizes_report_begin(&body, node, 0, 0, 1, now_us - late_us);
+    sizes_report_add(&body, partition, term, bytes, expiring_bytes);
     sizes_hear(node, buffer_slice(&body), false, now_us);
 }
 
@@ -46,6 +48,24 @@ static void test_an_excess_is_evicted_once(void **state)
     assert_int_equal(rounds(1), 100);
     assert_true(sizes_of(node, 0).known);
     assert_in_range(rounds(100), 350, 400);
+}
+
+static void test_late_reports_repeat_no_excess(void **state)
+{
+    uint64_t bytes = 0;
+    for (; late_us < 2000000; late_us += SIZES_ROUND_US) {
+        report(0, 2000, 0);
+        bytes += rounds(1);
+    }
+    assert_in_range(bytes, 900, 1400); /* the first two count as in time */
+}
+
+static void test_a_deposed_leader_is_ignored(void **state)
+{
+    report(0, 900, 0);
+    term--;
+    report(0, 2000, 0);
+    assert_int_equal(rounds(1), 0);
 }
 
 static void test_old_and_unknown_parts_evict_nothing(void **state)
@@ -74,7 +94,7 @@ static void test_wrong_reports_are_ignored(void **state)
 {
     BUFFER_AUTO struct buffer body = {0};
     sizes_report_begin(&body, node, 0, 0, 1, now_us);
-    sizes_report_add(&body, 0, 5000, 0);
+    sizes_report_add(&body, 0, term, 5000, 0);
     for (size_t len = 0; len < body.len; len++)
         sizes_hear(node, slice_make(body.data, len), false, now_us);
     report(2, 5000, 0);
@@ -91,6 +111,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_an_excess_is_evicted_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_late_reports_repeat_no_excess, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_deposed_leader_is_ignored, setup, teardown),
         cmocka_unit_test_setup_teardown(test_old_and_unknown_parts_evict_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_policy_applies_to_earlier_reports, setup, teardown),
         cmocka_unit_test_setup_teardown(test_wrong_reports_are_ignored, setup, teardown),
