@@ -10,5 +10,6 @@ extern const struct workload workload_etcd;
 extern const struct workload workload_home;
 extern const struct workload workload_atomic;
 extern const struct workload workload_feed;
+extern const struct workload workload_cache;
 extern const struct workload workload_limits;
 extern const struct workload workload_edits;

@@ -15,6 +15,7 @@
 #include "cluster/cluster_numbers.h"
 #include "cluster/cluster_view.h"
 #include "command/admit.h"
+#include "command/admit_size.h"
 #include "command/atomic/multi.h"
 #include "command/blocking/blocking.h"
 #include "command/dispatch.h"
@@ -194,7 +195,8 @@ static __attribute__((noinline)) void count_reply(struct session *s, const struc
     session_budget_unclaim(s);
 }
 
-/* With a history no write is blind. false: the command runs again when the rows are here. */
+/* With a history or a size limit no write is blind. false: the command runs again when the rows are
+ * here. */
 static bool histories_resident(struct call *c)
 {
     if (c->place != NULL || !((c->command->flags & CMD_WRITE) || c->command->does == DO_exec))
@@ -205,10 +207,18 @@ static bool histories_resident(struct call *c)
     return c->status == 0;
 }
 
+static inline bool may_need_old_rows(const struct call *c)
+{
+    return c->node->keyspaces.histories != 0 ||
+           (metrics_read(&c->node->sizes_measured) >> c->db & 1) ||
+           (c->command->flags & (CMD_OTHER_DB | CMD_SESSION));
+}
+
 static inline void run_handler(struct call *c)
 {
     const struct command *cmd = c->command;
-    if (c->key_count > 0 && unlikely(c->node->keyspaces.histories != 0) && !histories_resident(c))
+    if (c->key_count > 0 && history_resident_needed(c->node) && may_need_old_rows(c) &&
+        !histories_resident(c))
         return;
     bool atomic = (cmd->flags & CMD_WRITE) && (c->key_count > 1 || (cmd->flags & CMD_ATOMIC));
     if (atomic)
@@ -471,6 +481,8 @@ static inline __attribute__((always_inline)) bool perform(struct session *s, str
         call_finish(s, c, output_start);
         return true;
     }
+    if (admit_size_applies(c) && !may_run(s, c, output_start, admit_size(s, c), &over))
+        return over;
     if (unlikely(s->front->elsewhere != NULL) &&
         !may_run(s, c, output_start, s->front->elsewhere->take(s, c), &over))
         return over;

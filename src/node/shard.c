@@ -407,6 +407,12 @@ void shard_upgrade_for_field_ttls(struct shard *s)
     shard_fence_directory(s);
 }
 
+void shard_fence_for_size_limits(struct shard *s)
+{
+    mark_directory(s, IDENTITY_SIZE_LIMITS, &s->node->fenced_for_limits);
+    shard_fence_directory(s);
+}
+
 static inline void partition_advance(struct shard *s, struct shard *owner,
                                      struct engine_partition *p, uint64_t bytes)
 {

@@ -12,6 +12,7 @@
 #include "route/txn_hints.h"
 #include "run/server_private.h"
 #include "run/shard_thread.h"
+#include "store/engine_tally.h"
 
 #define WARN_EVERY_US   60000000
 #define LEND_US         60000000 /* flushes and compactions follow a write */
@@ -120,7 +121,8 @@ void shard_memory_check(struct shard_thread *t)
     const struct shard_thread_shared *shared = t->shared;
     struct shard_memory *m = &t->memory;
     m->check_us = t->shard->now_us + CHECK_US;
-    uint64_t own = tracking_bytes(t->front) + eval_bytes(t->front) + pubsub_exempt_bytes(t->front);
+    uint64_t own = tracking_bytes(t->front) + eval_bytes(t->front) + pubsub_exempt_bytes(t->front) +
+                   engine_weights_memory(t->shard->engine);
     if (t->front->reach != NULL)
         own += txn_hints_bytes(t->front->reach->hints);
     atomic_store_explicit(&m->clients_bytes, own, memory_order_relaxed);

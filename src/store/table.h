@@ -76,9 +76,11 @@ enum table_known {
 /* What the table held under a key before a change. */
 struct table_before {
     enum table_known known;
-    bool expiry_told;     /* table_expire() has reported this record already */
-    uint32_t value_bytes; /* of a live one */
-    uint64_t expire_ms;   /* of a live one; 0: none */
+    bool expiry_told; /* table_expire() has reported this record already */
+    bool typed;       /* this and the rest: of a live one */
+    uint32_t value_bytes;
+    uint64_t expire_ms; /* 0: none */
+    uint64_t stamp;
 };
 
 /* Copies the record in; its slices may point at what table_find() returned. */
@@ -194,8 +196,9 @@ int table_random(struct table *t, uint64_t random, table_accept *accept, void *c
  * returns true, then it is kept up. Dropped with table_ordered_drop(). */
 void table_ordered_want(struct table *t);
 /* While there is none: the next index leaves out the keyspaces below `first`, so their puts do not
- * pay for it and they cannot be scanned. */
-void table_ordered_from(struct table *t, uint32_t first);
+ * pay for it and they cannot be scanned. `also` exempts those of keys whose id % 64 is a bit in it.
+ */
+void table_ordered_from(struct table *t, uint32_t first, uint64_t also);
 bool table_ordered_step(struct table *t, unsigned rows);
 bool table_ordered_ready(const struct table *t);
 void table_ordered_drop(struct table *t);

@@ -7,6 +7,7 @@
 #include "call/field_due.h"
 #include "call/history_notes.h"
 #include "call/limits.h"
+#include "command/admit_size.h"
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "store/cold_keys.h"
@@ -79,6 +80,8 @@ static void weigh(struct call *c, const struct key *key, const struct record *af
 {
     struct reserve_weight *weight = &rows_of(c)->weight;
     struct record before;
+    if (unlikely(c->node->keyspaces.limited != 0))
+        admit_size_weigh(rows_of(c), c, key, after);
     if (likely(!weight->measures))
         return;
     const struct key header = key_for_header(key);
@@ -198,7 +201,7 @@ static void alone_reach(struct overlay_rows *rows, unsigned db, const struct key
 {
     struct call *c = rows->outer;
     if (shard_reach(rows, node_shard_index(c->node, key->partition)) &&
-        unlikely(c->node->keyspaces.histories != 0) && !history_resident(c, key)) {
+        history_resident_needed(c->node) && !history_resident(c, key)) {
         rows->missed = true;
         rows->found |= c->found_more;
     }

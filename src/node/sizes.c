@@ -1,0 +1,307 @@
+#include "node/sizes.h"
+
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "base/planted.h"
+#include "base/reader.h"
+
+#define FORMAT    9
+#define ROW_BYTES 26
+#define LATE_US   200000
+#define DRIFT_US \
+    10000 /* for each report: clocks drift, and a lasting delay becomes the usual one */
+#define AGE_BITS_MAX   64
+#define EXCESS_PARTS   5
+#define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
+
+struct part {
+    uint64_t bytes, expiring_bytes;
+    uint64_t granted_bytes; /* for eviction, by the rounds since the report */
+    uint64_t fresh_until_us;
+    uint64_t term;
+    uint64_t offset_us; /* this clock less the leader's, by its quickest report; wraps around */
+    unsigned age_bits;  /* the length of its age_ms */
+};
+
+struct space {
+    /* Atomics, which are read without the lock. */
+    uint64_t incarnation, evictions, evictions_here, known;
+    uint64_t kept_bytes, evictable_bytes; /* together the size */
+    uint64_t fresh_bytes, grown_bytes;
+    uint64_t wanted_until_us, asks_until_us; /* by any node; by this one */
+
+    struct part *parts;    /* one for a home, else by partition; NULL: it is not measured */
+    uint64_t lowest_bytes; /* known since it became full; 0: none */
+    unsigned count;
+    uint64_t round; /* this and `limit`: what `pace` is for */
+    struct size_limit limit;
+    struct sizes_pace pace;
+};
+
+struct sizes {
+    bool locked; /* a spin lock */
+    struct space spaces[NODE_SPACES];
+};
+
+static uint64_t get(const uint64_t *at)
+{
+    return __atomic_load_n(at, __ATOMIC_ACQUIRE);
+}
+
+static void set(uint64_t *at, uint64_t value) /* NOLINT(readability-non-const-parameter): stored */
+{
+    __atomic_store_n(at, value, __ATOMIC_RELEASE);
+}
+
+static struct space *lock(struct node *node, unsigned db)
+{
+    while (__atomic_test_and_set(&node->sizes->locked, __ATOMIC_ACQUIRE))
+        continue;
+    return &node->sizes->spaces[db];
+}
+
+static void unlock(struct node *node)
+{
+    __atomic_clear(&node->sizes->locked, __ATOMIC_RELEASE);
+}
+
+struct sizes *sizes_create(void)
+{
+    return mem_zalloc(sizeof(struct sizes));
+}
+
+void sizes_free(struct sizes *s)
+{
+    for (unsigned db = 0; s != NULL && db < NODE_SPACES; db++)
+        free(s->spaces[db].parts);
+    free(s);
+}
+
+struct keyspace_size sizes_of(const struct node *node, unsigned db)
+{
+    const struct space *s = &node->sizes->spaces[db];
+    struct keyspace_size size = {.evictions = get(&s->evictions),
+                                 .evictions_here = get(&s->evictions_here)};
+    if (get(&s->incarnation) != node_keyspace(node, db))
+        return size;
+    size.known = get(&s->known);
+    size.fresh_bytes = get(&s->fresh_bytes);
+    size.grown_bytes = get(&s->grown_bytes);
+    size.evictable_bytes = get(&s->evictable_bytes);
+    size.bytes = size.evictable_bytes + get(&s->kept_bytes);
+    return size;
+}
+
+static void want(struct node *node, unsigned db, uint64_t until_us)
+{
+    set(&node->sizes->spaces[db].wanted_until_us, until_us);
+    set(&node->sizes_wanted_us, until_us);
+}
+
+void sizes_want(struct node *node, unsigned db, uint64_t now_us)
+{
+    set(&node->sizes->spaces[db].asks_until_us, now_us + SIZES_FRESH_US);
+    want(node, db, now_us + SIZES_WANT_US);
+}
+
+uint64_t sizes_wanted(const struct node *node, uint64_t now_us)
+{
+    uint64_t dbs = 0;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        dbs |= (uint64_t)(now_us < get(&node->sizes->spaces[db].wanted_until_us)) << db;
+    return dbs;
+}
+
+static void clear(struct space *s)
+{
+    set(&s->known, false);
+    set(&s->kept_bytes, 0);
+    set(&s->fresh_bytes, 0);
+    set(&s->grown_bytes, 0);
+    s->lowest_bytes = 0;
+    set(&s->evictable_bytes, 0);
+    free(s->parts);
+    s->parts = NULL;
+    s->pace = (struct sizes_pace){0};
+}
+
+void sizes_forget(struct node *node, unsigned db)
+{
+    struct space *s = lock(node, db);
+    clear(s);
+    set(&node->sizes_measured, node->sizes_measured & ~(UINT64_C(1) << db));
+    set(&s->evictions, 0);
+    set(&s->evictions_here, 0);
+    unlock(node);
+}
+
+/* Starts from nothing after a flush. */
+static void follow_incarnation(const struct node *node, unsigned db, struct space *s)
+{
+    uint32_t incarnation = node_keyspace(node, db);
+    unsigned count = node_home(node, db) != SLOT_NO_HOME ? 1 : node->partitions;
+    if (s->parts != NULL && s->incarnation == incarnation && s->count == count)
+        return;
+    clear(s);
+    set(&s->incarnation, incarnation);
+    s->count = count;
+    s->parts = mem_zalloc(count * sizeof(*s->parts));
+}
+
+/* --- reports --- */
+
+void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
+                        uint64_t evictions, uint64_t age_ms, uint64_t now_us)
+{
+    buffer_append_u8(out, FORMAT);
+    buffer_append_u8(out, (uint8_t)db);
+    buffer_append_u32(out, node_keyspace(node, db));
+    buffer_append_u8(out, now_us < get(&node->sizes->spaces[db].asks_until_us));
+    buffer_append_u64(out, evictions);
+    buffer_append_u64(out, age_ms);
+    buffer_append_u64(out, now_us);
+}
+
+void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uint64_t bytes,
+                      uint64_t expiring_bytes)
+{
+    buffer_append_u16(out, (uint16_t)partition);
+    buffer_append_u64(out, term);
+    buffer_append_u64(out, bytes);
+    buffer_append_u64(out, expiring_bytes);
+}
+
+/* `heard` has what the report's head says. */
+static void hear_part(struct space *s, struct reader *r, struct part heard, uint64_t now_us)
+{
+    unsigned partition = reader_u16(r);
+    heard.term = reader_u64(r);
+    heard.bytes = reader_u64(r);
+    heard.expiring_bytes = reader_u64(r);
+    if (s->count > 1 && partition >= s->count)
+        return;
+    struct part *p = &s->parts[s->count > 1 ? partition : 0];
+    if (now_us < p->fresh_until_us && (heard.term < p->term || PLANTED(evict_by_stale_report)))
+        return;
+    if (heard.bytes > PART_BYTES_MAX || heard.expiring_bytes > heard.bytes) {
+        p->fresh_until_us = 0;
+        return;
+    }
+    int64_t late_us = heard.term == p->term ? (int64_t)(heard.offset_us - p->offset_us) : 0;
+    uint64_t sure_bytes = p->bytes - p->granted_bytes;
+    if (late_us > DRIFT_US)
+        heard.offset_us = p->offset_us + DRIFT_US;
+    if (late_us > LATE_US && heard.bytes > sure_bytes)
+        heard.granted_bytes = heard.bytes - sure_bytes;
+    *p = heard;
+}
+
+void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us)
+{
+    struct reader r = {.left = report};
+    unsigned format = reader_u8(&r), db = reader_u8(&r);
+    uint32_t incarnation = reader_u32(&r);
+    bool asks = reader_u8(&r);
+    uint64_t evictions = reader_u64(&r), age_ms = reader_u64(&r);
+    const struct part heard = {.fresh_until_us = now_us + SIZES_FRESH_US,
+                               .offset_us = now_us - reader_u64(&r),
+                               .age_bits =
+                                   age_ms != 0 ? AGE_BITS_MAX - __builtin_clzll(age_ms) : 0};
+    if (r.failed || format != FORMAT || db >= NODE_SPACES || r.left.len % ROW_BYTES != 0)
+        return;
+    struct space *s = lock(node, db);
+    follow_incarnation(node, db, s);
+    if (incarnation == s->incarnation) {
+        if (asks && !own)
+            want(node, db, now_us + SIZES_WANT_US);
+        set(&s->evictions, s->evictions + evictions);
+        set(&s->evictions_here, s->evictions_here + (own ? evictions : 0));
+        while (r.left.len > 0)
+            hear_part(s, &r, heard, now_us);
+    }
+    unlock(node);
+}
+
+/* --- rounds --- */
+
+static uint64_t evictable(const struct space *s, const struct part *p)
+{
+    if (!size_limit_evicts(s->limit))
+        return 0;
+    return size_limit_is_volatile(s->limit) ? p->expiring_bytes : p->bytes;
+}
+
+static uint64_t ungranted(const struct space *s, const struct part *p)
+{
+    return evictable(s, p) > p->granted_bytes ? evictable(s, p) - p->granted_bytes : 0;
+}
+
+static void publish(struct space *s, uint64_t now_us)
+{
+    uint64_t bytes = 0, evictable_bytes = 0, fresh_bytes = 0;
+    bool known = true;
+    for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
+        bytes += p->bytes;
+        evictable_bytes += evictable(s, p);
+        fresh_bytes += now_us < p->fresh_until_us ? p->bytes : 0;
+        known &= now_us < p->fresh_until_us;
+    }
+    if (s->limit.bytes == 0 || !size_limit_is_full(s->limit, bytes, evictable_bytes))
+        s->lowest_bytes = 0;
+    else if (s->lowest_bytes == 0 ? known : bytes < s->lowest_bytes)
+        s->lowest_bytes = bytes;
+    set(&s->grown_bytes, s->lowest_bytes != 0 ? bytes - s->lowest_bytes : 0);
+    set(&s->fresh_bytes, fresh_bytes);
+    set(&s->kept_bytes, bytes - evictable_bytes);
+    set(&s->evictable_bytes, evictable_bytes);
+    set(&s->known, known);
+}
+
+static uint64_t median_age_ms(const uint64_t bytes_by_age[AGE_BITS_MAX + 1], uint64_t bytes)
+{
+    unsigned bits = 0;
+    for (uint64_t younger = bytes_by_age[0]; 2 * younger < bytes;)
+        younger += bytes_by_age[++bits];
+    return bits > 0 ? UINT64_C(1) << (bits - 1) : 0;
+}
+
+static struct sizes_pace grant(struct space *s, uint64_t now_us)
+{
+    uint64_t bytes = 0, evictable_bytes = 0, bytes_by_age[AGE_BITS_MAX + 1] = {0};
+    for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
+        if (now_us >= p->fresh_until_us)
+            continue;
+        bytes += p->bytes - p->granted_bytes;
+        evictable_bytes += ungranted(s, p);
+        bytes_by_age[p->age_bits] += ungranted(s, p);
+    }
+    if (bytes <= s->limit.bytes || evictable_bytes == 0)
+        return (struct sizes_pace){0};
+    uint64_t due_bytes = (bytes - s->limit.bytes + EXCESS_PARTS - 1) / EXCESS_PARTS;
+    due_bytes = due_bytes < evictable_bytes ? due_bytes : evictable_bytes;
+    for (struct part *p = s->parts; p < s->parts + s->count; p++) {
+        unsigned __int128 share = (unsigned __int128)ungranted(s, p) * due_bytes;
+        if (!PLANTED(evict_by_stale_report))
+            p->granted_bytes += (uint64_t)((share + evictable_bytes - 1) / evictable_bytes);
+    }
+    return (struct sizes_pace){due_bytes, evictable_bytes,
+                               median_age_ms(bytes_by_age, evictable_bytes)};
+}
+
+struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)
+{
+    const struct size_limit limit = node->keyspaces.limit[db];
+    struct space *s = lock(node, db);
+    follow_incarnation(node, db, s);
+    if (now_us / SIZES_ROUND_US > s->round || !size_limit_equal(limit, s->limit)) {
+        s->round = now_us / SIZES_ROUND_US;
+        s->limit = limit;
+        s->pace = grant(s, now_us);
+    }
+    publish(s, now_us);
+    set(&node->sizes_measured, node->sizes_measured | UINT64_C(1) << db);
+    struct sizes_pace pace = s->pace;
+    unlock(node);
+    return pace;
+}
