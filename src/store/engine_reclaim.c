@@ -13,13 +13,14 @@
 
 /* A requested compaction moves tombstones down by only one level. So the request is repeated until
  * the tier fails to shrink REPEATS times in a row, once for each possible level. */
-#define REPEATS         6
-#define REPEAT_MS       10000
+#define REPEATS   6
+#define REPEAT_MS 10000
 
-#define PASSED_ROWS_MIN 500000 /* passing them costs as much as the smallest flush or compaction \
-                                */
-#define PASSED_ROW_BYTES 32    /* and each further one as much as writing these */
-#define PASSED_FOR_LIVE  4 /* dead rows in the table that cost less than a live one in the tier */
+#define PASSED_ROWS_MIN                                                                       \
+    500000                  /* passing them costs as much as the smallest flush or compaction \
+                             */
+#define PASSED_ROW_BYTES 32 /* and each further one as much as writing these */
+#define PASSED_FOR_LIVE  4  /* dead rows in the table that cost less than a live one in the tier */
 
 static uint64_t rows_of(uint64_t bytes)
 {
