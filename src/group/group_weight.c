@@ -6,6 +6,8 @@
 #include "group/group_private.h"
 
 #define EDITS_GROWTH_PART 64 /* edits count as one until they weigh so much more than the first */
+/* Their sum in one entry. A member that is rolled back copies the string for each of them. */
+#define EDITS_WEIGHT_MAX (UINT64_C(2) << 30)
 
 int group_propose_weighed(struct group *g, struct group_proposal *p, struct slice command,
                           uint64_t weight_bytes, uint64_t edits)
@@ -13,6 +15,7 @@ int group_propose_weighed(struct group *g, struct group_proposal *p, struct slic
     const struct group_work *w = g->work;
     bool repeats =
         unlikely(edits != 0) && edits == w->entry_edits && w->entry_edits_count == w->entry_count &&
+        weight_bytes * w->entry_count < EDITS_WEIGHT_MAX &&
         weight_bytes <= w->entry_edits_weight + w->entry_edits_weight / EDITS_GROWTH_PART;
     if (g->leads && w->entry_count > 0 && weight_bytes > 0 && !repeats &&
         w->entry_weight + weight_bytes > GROUP_ENTRY_WEIGHT_SOFT) {

@@ -285,12 +285,18 @@ static enum lane_outcome run_item(struct lane *l, struct serve_item *i,
     return outcome;
 }
 
+/* A heavy patch ends its batch, so that its own request is the one that waits for the slot. */
+static bool batch_closed(const struct lane *l, const struct serve_item *i)
+{
+    return lane_batch_closed(&l->batch) || serve_is_heavy(i, 2 * l->batch.patches.copied_bytes);
+}
+
 /* Adds the connection's next requests, up to one that cannot run. That one enters the lane by
  * itself when the batch is over. */
 static void run_followers(struct lane *l, struct serve_item *i)
 {
     struct lane_request q;
-    while (!lane_batch_closed(&l->batch) && (i = lane_follower(i, &q)) != NULL) {
+    while (!batch_closed(l, i) && (i = lane_follower(i, &q)) != NULL) {
         if (q.opened.spread || name_of(i->request.partition, q.incarnation) != l->name ||
             i->lane.needs_slot)
             return;
@@ -492,7 +498,7 @@ static bool lacks_room(const struct serve_item *i, const struct group *g)
 static bool batch_takes_next(const struct lane *l, const struct group *g)
 {
     const struct serve_item *i = item_of(list_first(&l->queue));
-    return i != NULL && !lane_batch_closed(&l->batch) && !lacks_room(i, g) &&
+    return i != NULL && !batch_closed(l, i) && !lacks_room(i, g) &&
            (!i->lane.needs_slot || list_empty(&l->running));
 }
 

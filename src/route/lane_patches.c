@@ -71,7 +71,7 @@ uint32_t lane_patch_write_commands(const struct lane_batch *b, const struct key 
         edit = overlay_patch_edit(b->writes, key, &memory);
     if (PLANTED(edits_second_run_unsent))
         edit.count = 1;
-    for (size_t i = 0; i < edit.count; i++) {
+    for (size_t i = edit.count; i-- > 0;) { /* from the end, so the string grows only once */
         char offset[NUMBER_TEXT_MAX];
         size_t digits = number_format_i64(offset, (int64_t)edit.runs[i].offset);
         const struct slice argv[] = {slice_str("SETRANGE"), key->bytes, slice_make(offset, digits),
