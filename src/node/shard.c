@@ -525,7 +525,7 @@ static void edit_by_splices(struct shard *s, struct shard *owner, const struct k
 {
     shard_upgrade_directory(s);
     shard_atomic_begin(s);
-    for (size_t i = 0; i < edit->count; i++) {
+    for (size_t i = edit->count; i-- > 0;) { /* the last first, so the string grows only once */
         struct record_op op = edit_record(s, owner, key, &base, &(struct edit){&edit->runs[i], 1});
         const struct record edited = op.record;
         log_splice_make_run(s, &base, &edit->runs[i], &op, &state_of(s)->splice);
