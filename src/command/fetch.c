@@ -17,9 +17,8 @@
 #define MANY_ROWS   32
 #define TICKETS_MAX 8192 /* waits for sieves; a search needs about ten */
 #define MEMORY_PART 2    /* of the machine's or control group's memory */
-/* What a round counts whose rows seem half as large again as the cache. Two more fetches follow,
- * the second with the cache's loans recalled. */
-#define FAR_BEYOND_ROUNDS (FETCH_ROUNDS_MAX / 2 - 1)
+/* What a round counts whose rows seem half as large again as the cache. */
+#define FAR_BEYOND_ROUNDS (FETCH_ROUNDS_MAX / 4)
 
 struct fetch_key {
     struct fetch_part *part;
