@@ -8,8 +8,10 @@
 #include "command/atomic/multi.h"
 #include "command/atomic/overlay_rows.h"
 #include "command/gather.h"
+#include "command/upkeep/weighed.h"
 #include "node/sizes.h"
 #include "node/timing.h"
+#include "store/engine_page.h"
 
 #define LAG_PERCENT       125 /* of the limit: above it, writers wait for eviction */
 #define RESERVE_PART      4   /* of the limit: what moves may add to a full keyspace */
@@ -84,7 +86,8 @@ static void judge_command(void *ctx, const struct command *cmd, const struct sli
     bool script = (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
     if (!script && !is_addition(f->shard->node, db, cmd))
         return;
-    uint64_t bytes = refusal_extended_bytes(cmd, argv, argc);
+    uint64_t bytes =
+        refusal_extended_bytes(cmd, argv, argc) + (script ? 0 : ENGINE_KEY_WEIGHT_BYTES);
     for (int i = 1; i < argc && !script; i++)
         bytes += argv[i].len;
     uint64_t targets = db_targets(f->shard, cmd, argv, argc);
@@ -185,7 +188,33 @@ bool admit_size_numbered(struct call *c)
     return f.obstacle != OBSTACLE_FULL;
 }
 
-/* --- by the write buffer --- */
+/* --- by the rows --- */
+
+/* Only a copy writes a whole collection. */
+static uint64_t written_bytes(const struct call *c, const struct key *key, const struct record *r)
+{
+    if (!record_typed(r))
+        return engine_key_weight(key->bytes, r->value.len);
+    return c->command->flags & CMD_OTHER_DB ? weighed_head(key->bytes, r->value) : 0;
+}
+
+bool admit_size_copy(struct call *c)
+{
+    uint64_t dbs = db_targets(c->shard, c->command, c->argv, c->argc) & c->node->keyspaces.limited;
+    struct record source;
+    if (dbs == 0)
+        return true;
+    int st = call_look(c, call_key(c, 1), &source);
+    if (st != 0)
+        return st != ST_COLD;
+    unsigned db = (unsigned)__builtin_ctzll(dbs);
+    if (written_bytes(c, call_key(c, 1), &source) <= c->node->keyspaces.limit[db].bytes)
+        return true;
+    char text[REFUSAL_TEXT_BYTES];
+    note_refusal(c->shard, db, OBSTACLE_TOO_LARGE, text);
+    reply_error(c, "%s", text);
+    return false;
+}
 
 /* Returns -1 for a key of a keyspace without a limit, and for a tree node. */
 static int limited_db(const struct node *node, const struct key *key)
@@ -205,7 +234,7 @@ void admit_size_weigh(struct overlay_rows *rows, struct call *c, const struct ke
         return;
     bool adds = after != NULL && is_addition(c->node, (unsigned)db, c->command);
     enum obstacle obstacle =
-        obstacle_of(c->node, (unsigned)db, adds && !record_typed(after) ? after->value.len : 0);
+        obstacle_of(c->node, (unsigned)db, adds ? written_bytes(c, key, after) : 0);
     /* A script has waited only for the keyspace that it began in. */
     if (obstacle == OBSTACLE_LAG && !(c->in_script && rows->outer->db != (unsigned)db))
         obstacle = OBSTACLE_NONE;

@@ -27,6 +27,10 @@ bool admit_size_is_full(const struct call *c);
 /* Returns false after refusing such a request. */
 bool admit_size_numbered(struct call *c);
 
+/* For COPY and MOVE outside a write buffer. Returns false if the source is cold, or after refusing
+ * one that exceeds the target's limit. */
+bool admit_size_copy(struct call *c);
+
 /* Accounts for a write into the buffer, before it is made. `after` is NULL for a delete. */
 void admit_size_weigh(struct overlay_rows *rows, struct call *c, const struct key *key,
                       const struct record *after);

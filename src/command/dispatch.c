@@ -196,7 +196,7 @@ static __attribute__((noinline)) void count_reply(struct session *s, const struc
 }
 
 /* With a history or a size limit no write is blind. false: the command runs again when the rows are
- * here. */
+ * here, or it is refused. */
 static bool histories_resident(struct call *c)
 {
     if (c->place != NULL || !((c->command->flags & CMD_WRITE) || c->command->does == DO_exec))
@@ -204,7 +204,7 @@ static bool histories_resident(struct call *c)
     for (int i = 0; i < c->key_count; i++)
         if (c->keys[i].arg >= 0 && !history_resident(c, &c->keys[i].key))
             c->status = ST_COLD;
-    return c->status == 0;
+    return c->status == 0 && (!(c->command->flags & CMD_OTHER_DB) || admit_size_copy(c));
 }
 
 static inline bool may_need_old_rows(const struct call *c)

@@ -7,17 +7,17 @@
 #include "base/reader.h"
 
 #define FORMAT    9
-#define ROW_BYTES 26
+#define ROW_BYTES 34
 #define LATE_US   200000
-#define DRIFT_US \
-    10000 /* for each report: clocks drift, and a lasting delay becomes the usual one */
+/* For each report: clocks drift, and a lasting delay becomes the usual one. */
+#define DRIFT_US       10000
 #define AGE_BITS_MAX   64
 #define EXCESS_PARTS   5
 #define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
 
 struct part {
     uint64_t bytes, expiring_bytes;
-    uint64_t granted_bytes; /* for eviction, by the rounds since the report */
+    uint64_t granted_bytes; /* above its lowest size, or to be evicted by the rounds since */
     uint64_t fresh_until_us;
     uint64_t term;
     uint64_t offset_us; /* this clock less the leader's, by its quickest report; wraps around */
@@ -164,12 +164,13 @@ void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db
 }
 
 void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uint64_t bytes,
-                      uint64_t expiring_bytes)
+                      uint64_t expiring_bytes, uint64_t lowest_bytes)
 {
     buffer_append_u16(out, (uint16_t)partition);
     buffer_append_u64(out, term);
     buffer_append_u64(out, bytes);
     buffer_append_u64(out, expiring_bytes);
+    buffer_append_u64(out, lowest_bytes);
 }
 
 /* `heard` has what the report's head says. */
@@ -179,12 +180,14 @@ static void hear_part(struct space *s, struct reader *r, struct part heard, uint
     heard.term = reader_u64(r);
     heard.bytes = reader_u64(r);
     heard.expiring_bytes = reader_u64(r);
+    uint64_t lowest_bytes = reader_u64(r);
     if (s->count > 1 && partition >= s->count)
         return;
     struct part *p = &s->parts[s->count > 1 ? partition : 0];
     if (now_us < p->fresh_until_us && (heard.term < p->term || PLANTED(evict_by_stale_report)))
         return;
-    if (heard.bytes > PART_BYTES_MAX || heard.expiring_bytes > heard.bytes) {
+    if (heard.bytes > PART_BYTES_MAX || heard.expiring_bytes > heard.bytes ||
+        lowest_bytes > heard.bytes) {
         p->fresh_until_us = 0;
         return;
     }
@@ -192,8 +195,9 @@ static void hear_part(struct space *s, struct reader *r, struct part heard, uint
     uint64_t sure_bytes = p->bytes - p->granted_bytes;
     if (late_us > DRIFT_US)
         heard.offset_us = p->offset_us + DRIFT_US;
-    if (late_us > LATE_US && heard.bytes > sure_bytes)
-        heard.granted_bytes = heard.bytes - sure_bytes;
+    if (late_us > LATE_US && lowest_bytes > sure_bytes)
+        lowest_bytes = sure_bytes;
+    heard.granted_bytes = heard.bytes - lowest_bytes;
     *p = heard;
 }
 

@@ -8,11 +8,15 @@
  * reports by that. So a report that is not renewed causes its excess to be evicted only once. The
  * same holds for reports that arrive late. Those of a deposed leader are ignored.
  *
+ * The reports are of different moments, so a key that moves may be in two of them. Eviction
+ * therefore adds each partition's lowest size of the last rounds, which have a moment in common.
+ *
  * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
  *
  *   u8 format 9 | u8 db | u32 incarnation | u8 1: count it | u64 evictions since the last report
  *   | u64 age_ms | u64 the sender's monotonic time, in microseconds | to the end:
  *   u16 partition | u64 term | u64 bytes, all ones if unknown | u64 those of keys with a TTL
+ *   | u64 the lowest bytes
  *
  * Any thread may call these functions. */
 #pragma once
@@ -64,7 +68,7 @@ void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db
                         uint64_t evictions, uint64_t age_ms, uint64_t now_us);
 /* term: above 0, and higher at each later leader. */
 void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uint64_t bytes,
-                      uint64_t expiring_bytes);
+                      uint64_t expiring_bytes, uint64_t lowest_bytes);
 /* Ignores anything but a report on a current incarnation. */
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us);
 

@@ -14,12 +14,14 @@
 #include "store/engine_private.h"
 
 #define NOTED_BYTES_MAX (1u << 20) /* with more during one page, that page does not count */
+#define LOWEST_CALLS    4
 
 /* In a tally of keys each weighs 1, and none expires. */
 struct tally {
     bool follows; /* it is known, or being counted */
     uint32_t generation;
     struct weight_sum sum;
+    uint64_t lowest_bytes[LOWEST_CALLS]; /* after each engine_tally_lowest(), the latest first */
     /* while it is counted */
     const struct engine_scan *scan;
     bool has_last;
@@ -127,6 +129,14 @@ static void put_key(struct engine_part_tally *p, struct slice key,
         change(&p->keys, key, is ? 1 : -1, 0);
 }
 
+static uint64_t note_lowest(struct tally *t)
+{
+    uint64_t bytes = t->sum.lasting.bytes + t->sum.expiring.bytes;
+    if (bytes < t->lowest_bytes[0])
+        t->lowest_bytes[0] = bytes;
+    return bytes;
+}
+
 /* An expired row may have lost its value, but its bucket has ended. */
 static void put_weight(struct engine_part_tally *p, struct slice key,
                        const struct table_before *before, const struct record *after)
@@ -143,6 +153,7 @@ static void put_weight(struct engine_part_tally *p, struct slice key,
                                              : engine_key_weight(key, after->value.len);
         change(&p->weight, key, (int64_t)bytes, weight_end_ms(after->stamp, record_expiry(after)));
     }
+    note_lowest(&p->weight);
     if (after->stamp > w->stamp)
         w->stamp = after->stamp;
 }
@@ -194,6 +205,18 @@ const struct weight_sum *engine_tally_weight(struct engine *e, uint32_t keyspace
     uint64_t log_ms = engine_part(e, partition)->pub.judge_ms;
     weight_sum_expire(&p->weight.sum, log_ms > now_ms ? log_ms : now_ms);
     return is_known(e, &p->weight, partition) ? &p->weight.sum : NULL;
+}
+
+uint64_t engine_tally_lowest(struct engine *e, uint32_t keyspace, uint16_t partition)
+{
+    struct engine_part_tally *p = find(e, keyspace, partition);
+    CHECK(p != NULL);
+    uint64_t *all = p->weight.lowest_bytes, bytes = note_lowest(&p->weight), lowest = bytes;
+    for (unsigned i = LOWEST_CALLS; i-- > 0;) {
+        lowest = all[i] < lowest ? all[i] : lowest;
+        all[i] = i > 0 ? all[i - 1] : bytes;
+    }
+    return lowest;
 }
 
 /* --- pages --- */

@@ -37,6 +37,8 @@ bool engine_weighs(const struct engine *e, uint32_t keyspace);
 /* NULL: unknown. Valid until the next put. */
 const struct weight_sum *engine_tally_weight(struct engine *e, uint32_t keyspace,
                                              uint16_t partition, uint64_t now_ms);
+/* The lowest that a known weight has been since the fourth call before this one. */
+uint64_t engine_tally_lowest(struct engine *e, uint32_t keyspace, uint16_t partition);
 /* Where engine_get() notes its hits, by a time that is later than the stamps of all earlier puts.
  * The caller gives it a size. NULL unless the keyspace is weighed. */
 struct read_times *engine_read_times(struct engine *e, uint32_t keyspace);

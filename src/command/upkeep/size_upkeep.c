@@ -142,6 +142,9 @@ static struct weight_total report(struct space *s, struct size_limit limit, uint
         const struct weight_sum *sum = weight_at(w, i);
         s->may_count |= sum == NULL;
         keys += sum != NULL ? sum->lasting.keys + sum->expiring.keys : 0;
+        uint64_t lowest =
+            sum != NULL ? engine_tally_lowest(w->shard->engine, w->incarnation, weighed_place(w, i))
+                        : 0;
         if (!weighed_leads(w, i))
             continue;
         const struct group *g = weighed_group(w, i);
@@ -149,7 +152,7 @@ static struct weight_total report(struct space *s, struct size_limit limit, uint
         sizes_report_add(&body, slot_place_partition(weighed_place(w, i), node->partitions),
                          1 + (g != NULL ? raft_term(group_raft(g)) : 0),
                          sum != NULL ? sum->lasting.bytes + sum->expiring.bytes : SIZES_UNKNOWN,
-                         sum != NULL ? sum->expiring.bytes : 0);
+                         sum != NULL ? sum->expiring.bytes : 0, lowest);
         led.keys += evictable.keys;
         led.bytes += evictable.bytes;
     }

@@ -12,7 +12,7 @@ static void report(uint64_t bytes)
     BUFFER_AUTO struct buffer out = {0};
     sizes_report_begin(&out, node->node, 0, 0, 0, node->mono_us);
     for (unsigned p = 0; p < node->node->partitions; p++)
-        sizes_report_add(&out, p, 1, p == 0 ? bytes : 0, p == 0 ? bytes : 0);
+        sizes_report_add(&out, p, 1, p == 0 ? bytes : 0, p == 0 ? bytes : 0, 0);
     sizes_hear(node->node, buffer_slice(&out), true, node->mono_us);
     sizes_round(node->node, 0, node->mono_us);
 }

@@ -29,7 +29,7 @@ static void report(unsigned partition, uint64_t bytes, uint64_t expiring_bytes)
 {
     BUFFER_AUTO struct buffer body = {0};
     sizes_report_begin(&body, node, 0, 0, 1, now_us - late_us);
-    sizes_report_add(&body, partition, term, bytes, expiring_bytes);
+    sizes_report_add(&body, partition, term, bytes, expiring_bytes, bytes);
     sizes_hear(node, buffer_slice(&body), false, now_us);
 }
 
@@ -94,7 +94,7 @@ static void test_wrong_reports_are_ignored(void **state)
 {
     BUFFER_AUTO struct buffer body = {0};
     sizes_report_begin(&body, node, 0, 0, 1, now_us);
-    sizes_report_add(&body, 0, term, 5000, 0);
+    sizes_report_add(&body, 0, term, 5000, 0, 5000);
     for (size_t len = 0; len < body.len; len++)
         sizes_hear(node, slice_make(body.data, len), false, now_us);
     report(2, 5000, 0);
