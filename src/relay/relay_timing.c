@@ -33,7 +33,8 @@ void relay_timed(struct relay *y, const struct gather_command *commands, size_t 
     for (size_t i = 0; i < count; i++) {
         const struct command *command = commands[i].command;
         writes += command != NULL && command_may_commit(command);
-        if (commands[i].at_home || likely(!timing_elsewhere(g->front, command, took_us)))
+        if (command == NULL || commands[i].at_home ||
+            likely(!timing_elsewhere(g->front, command, took_us)))
             continue;
         struct slice name = slice_str(command->name);
         struct machine_item words;
