@@ -241,7 +241,7 @@ enum etcd_error etcd_lease_time_to_live(struct etcd *e, const Etcd__TimeToLive *
     if (!ask->want_keys)
         return ETCD_OK;
     for (walk_keys(e, l.id, &walk); next_key(&walk, &key);) {
-        if (out->len > ETCD_BODY_BYTES_MAX)
+        if (out->len > e->body_bytes_max)
             return ETCD_ERROR_TOO_MUCH;
         proto_put_bytes(out, 5, key);
     }
@@ -256,7 +256,7 @@ enum etcd_error etcd_lease_list(struct etcd *e, struct buffer *out)
     etcd_entry_walk(e, first, etcd_entry_rank(e, TREE_FIRST, etcd_name(e, 'D' + 1)), &walk);
     while (tree_walk_next(&walk, &entry) &&
            (entry.key.len == ORDER_NAME_BYTES || nodes_corrupt(e->nodes, 0))) {
-        if (out->len > ETCD_BODY_BYTES_MAX)
+        if (out->len > e->body_bytes_max)
             return ETCD_ERROR_TOO_MUCH;
         size_t begun = proto_begin(out, 2);
         proto_put_number(out, 1, (int64_t)bytes_get_be64(entry.key.data + ID_NAME_BYTES));

@@ -129,7 +129,7 @@ static enum etcd_error read_in_order(struct etcd *e, const Etcd__Range *r, struc
             else
                 etcd_pair_append_at(e, out, 2, seen->version.place);
         }
-        if (bytes > ETCD_BODY_BYTES_MAX || out->len > ETCD_BODY_BYTES_MAX)
+        if (bytes > e->body_bytes_max || out->len > e->body_bytes_max)
             return ETCD_ERROR_TOO_MUCH;
         if (cursor != NULL && last.len == 0 &&
             (entries >= e->page_entries || bytes >= ETCD_PAGE_BYTES))
@@ -184,7 +184,7 @@ static enum etcd_error collect(struct etcd *e, const Etcd__Range *r, struct prog
         if (!seen->visible || !is_in_bounds(r, &seen->version) || !(takes_all || wants_more(r, p)))
             continue;
         bytes += r->by == ETCD__RANGE__BY__VALUE ? (uint64_t)seen->version.place.bytes : 0;
-        if (p->matched == ETCD_SORTED_KEYS_MAX || bytes > ETCD_BODY_BYTES_MAX)
+        if (p->matched == ETCD_SORTED_KEYS_MAX || bytes > e->body_bytes_max)
             return ETCD_ERROR_TOO_MUCH;
         struct hit hit = hit_make(e, r, &seen->version, (size_t)p->matched++);
         buffer_append(hits, &hit, sizeof(hit));
@@ -207,7 +207,7 @@ static enum etcd_error read_sorted(struct etcd *e, const Etcd__Range *r, struct 
         qsort_r(hits, (size_t)p->matched, sizeof(*hits), compare_hits, &descending);
     for (int64_t i = 0; i < p->matched && !exceeds_limit(r, i + 1); i++) {
         bytes += (uint64_t)hits[i].version.place.bytes;
-        if (bytes > ETCD_BODY_BYTES_MAX || out->len > ETCD_BODY_BYTES_MAX)
+        if (bytes > e->body_bytes_max || out->len > e->body_bytes_max)
             return ETCD_ERROR_TOO_MUCH;
         if (etcd_change_get(e, hits[i].version.place, &change))
             etcd_pair_append(out, 2, change.key, &change.version,

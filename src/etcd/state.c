@@ -50,6 +50,7 @@ void etcd_open(struct etcd *e, struct collection *c, uint64_t now_ms)
                        .head = {.revision = 1},
                        .now_ms = (int64_t)now_ms,
                        .grace_ms = ETCD_GRACE_MS,
+                       .body_bytes_max = ETCD_BODY_BYTES_MAX,
                        .page_entries = ETCD_PAGE_ENTRIES,
                        .step_bytes = UINT64_MAX};
     if (n->head.is_inline)

@@ -39,6 +39,7 @@ struct etcd {
     int64_t grace_ms;          /* how long compacted versions stay for Ranges in progress */
     uint64_t page_entries;     /* ETCD_PAGE_ENTRIES; tests lower this and grace_ms */
     uint64_t step_bytes;       /* incremental work stops at this many bytes of changed nodes */
+    uint64_t body_bytes_max;   /* ETCD_BODY_BYTES_MAX; lower on a small machine */
     uint32_t events;           /* number of events in the open revision, head.revision + 1 */
     struct buffer name, bytes; /* scratch: the key and the value of an entry */
 };

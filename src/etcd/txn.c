@@ -64,7 +64,7 @@ enum etcd_error etcd_delete(struct etcd *e, const Etcd__Delete *del, struct buff
     proto_put_number(out, 2, (int64_t)scan.live);
     for (const struct etcd_seen *seen; (seen = etcd_scan_next(&scan)) != NULL;) {
         bytes += seen->key.len + (del->want_previous ? (uint64_t)seen->version.place.bytes : 0);
-        if (bytes > ETCD_BODY_BYTES_MAX)
+        if (bytes > e->body_bytes_max)
             return ETCD_ERROR_TOO_MUCH;
         leaf_append_word(&names, seen->key);
         if (del->want_previous)
@@ -300,7 +300,7 @@ static enum etcd_error run_op(struct run *run, const Etcd__Op *op, struct buffer
     proto_end(out, header);
     proto_end(out, inner);
     proto_end(out, outer);
-    return error == ETCD_OK && out->len > ETCD_BODY_BYTES_MAX ? ETCD_ERROR_TOO_MUCH : error;
+    return error == ETCD_OK && out->len > e->body_bytes_max ? ETCD_ERROR_TOO_MUCH : error;
 }
 
 static enum etcd_error run_txn(struct run *run, const Etcd__Txn *txn, struct buffer *out)

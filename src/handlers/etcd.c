@@ -49,6 +49,9 @@ static bool store_open(struct call *c, bool creates, struct open_store *s)
     s->store.notes = s->key.found ? etcd_notes_of(c, &s->key) : NULL;
     /* Steps stay short: they follow the setting, but not its default for large members. */
     s->store.step_bytes = (uint64_t)call_settings(c)->cluster_command_bytes_max / 2;
+    /* The body is copied into the reply, so a standalone node too gets a cluster's limit. */
+    uint64_t fits = large_reply_bytes_max(c->node, true);
+    s->store.body_bytes_max = fits < ETCD_BODY_BYTES_MAX ? fits : ETCD_BODY_BYTES_MAX;
     if (call_settings(c)->debug_tiny_nodes) {
         s->store.grace_ms = TINY_GRACE_MS;
         s->store.page_entries = TINY_PAGE_ENTRIES;
