@@ -140,8 +140,8 @@ static uint64_t unflushed_log_bytes_max(const struct server *server)
     return datadir_cluster(&server->dir) != 0 && fits < bytes ? fits : bytes;
 }
 
-/* An idle group keeps the log until its state is written anew. A short disk has no room for that.
- */
+/* The log's length at which idle groups rewrite their state, so that it can be truncated. Returns 0
+ * on a nearly full disk, which has no space for the rewrite. */
 static uint64_t log_room_bytes(const struct server *server, const struct room *r)
 {
     if (r->is_short)
