@@ -25,7 +25,6 @@
 
 #define CLUSTER_REASONS_MAX   8
 #define CLUSTER_STEPS_MAX     8
-#define CLUSTER_REASON_BYTES  256
 #define CLUSTER_COMMAND_BYTES (CLUSTER_NAME_BYTES_MAX + 40)
 
 struct cluster_facts {

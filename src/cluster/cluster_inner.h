@@ -351,7 +351,7 @@ void cluster_lags_heard(const struct cluster *c, uint64_t from, struct slice *in
 
 void cluster_recovery_look(struct cluster_shard *cs);
 
-/* --- cluster_loads.c --- */
+/* --- cluster_loads_exchange.c --- */
 
 unsigned cluster_loads_put(struct cluster *c, struct buffer *out); /* whether it is time to tell */
 void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body);

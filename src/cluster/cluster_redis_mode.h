@@ -6,7 +6,8 @@
  * advises to finish the change. The layout of existing keyspaces never follows the setting. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/cluster_state.h"
+#include "node/node.h"
 #include "wire/version.h"
 
 /* Whether a node that announces these features has redis-mode standalone. */

@@ -35,6 +35,7 @@
 #define CLUSTER_HISTORY_SECONDS_MAX (366u * 24 * 3600)
 #define CLUSTER_FOUND_HISTORY       (UINT64_C(1) << 63) /* in a keyspace's TTL in CLUSTER_FOUND */
 #define CLUSTER_FOUND_LIMIT         (UINT64_C(1) << 62) /* likewise */
+#define CLUSTER_REASON_BYTES        256                 /* of a sentence of the status */
 #define CLUSTER_SETTINGS_MAX        128u
 #define CLUSTER_USERS_BYTES_MAX     (256u << 10) /* of all: each change of the state is sent whole */
 #define CLUSTER_USER_NAME_BYTES_MAX 128u

@@ -1,0 +1,116 @@
+/* Exchanges the nodes' load metrics (node/load.h). They are the last part of MESSAGE_CLUSTER_SIZES:
+ *
+ *   u8 n | n x i64, the values in their order | the hostname (cluster/cluster_hostnames.h)
+ *   | the sizes of the node's keyspaces (cluster/cluster_usage.h)
+ *   | its refused requests (node/refused.h) | recent flushes (node/flush_events.h)
+ *
+ * Newer builds may send more values. Older builds send fewer, or nothing. */
+#include "base/bytes.h"
+#include "cluster/cluster_inner.h"
+#include "cluster/cluster_usage.h"
+#include "node/flush_events.h"
+#include "node/metrics.h"
+#include "node/refused.h"
+#include "wire/version.h"
+
+#define TELL_US 5000000
+
+static void set(uint64_t *at, uint64_t value)
+{
+    __atomic_store_n(at, value, __ATOMIC_RELAXED);
+}
+
+unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
+{
+    const struct node_load *own = &c->shard->node->loads[0];
+    uint64_t now_us = c->shard->now_us;
+    if (metrics_read(&own->told_us) == 0 || now_us < c->told_load_us + TELL_US)
+        return 0;
+    c->told_load_us = now_us;
+    buffer_append_u8(out, NODE_LOAD_COUNT);
+    for (unsigned i = 0; i < NODE_LOAD_COUNT; i++)
+        buffer_append_u64(out, (uint64_t)__atomic_load_n(&own->values[i], __ATOMIC_RELAXED));
+    const char *name = cluster_hostname(&c->hostnames, c->options.self);
+    buffer_append_u8(out, (uint8_t)strlen(name));
+    buffer_append_str(out, name);
+    size_t usage = out->len;
+    cluster_usage_encode(own, out);
+    if (out->len > usage) {
+        refused_encode(c->shard->node->refused, now_us, out);
+        flush_events_encode(c->shard->node->flush_events, c->shard->now_ms, out);
+    }
+    return 1;
+}
+
+/* Returns the node's slot, else an unused or expired one, else NULL. */
+static struct node_load *place_of(const struct cluster *c, uint64_t node)
+{
+    struct node_load *loads = c->shard->node->loads, *free = NULL;
+    for (unsigned i = 1; i < NODE_LOADS; i++) {
+        if (metrics_read(&loads[i].node) == node)
+            return &loads[i];
+        uint64_t told_us = metrics_read(&loads[i].told_us);
+        if (free == NULL && (told_us == 0 || told_us + NODE_LOAD_OLD_US < c->shard->now_us))
+            free = &loads[i];
+    }
+    return free;
+}
+
+static uint64_t lower(uint64_t least, int64_t reported)
+{
+    return reported > 0 && (uint64_t)reported < least ? (uint64_t)reported : least;
+}
+
+/* A member that is down counts with its last report. One that has not reported since this node
+ * started does not count. */
+void cluster_loads_limit(struct cluster *c, const struct cluster_state *state)
+{
+    struct large *large = &c->shard->node->large;
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(state, &count);
+    uint64_t least = count > 0 ? metrics_read(&large->memory_bytes) : 0;
+    uint64_t smallest = metrics_read(&large->machine_bytes);
+    for (unsigned i = 0; i < count; i++) {
+        const struct node_load *load = place_of(c, members[i].id);
+        if (!(members[i].features >> WIRE_FEATURE_BUSY & 1))
+            least = 0;
+        if (load == NULL || load->node != members[i].id)
+            continue;
+        least = lower(least, load->values[NODE_LOAD_memory_bytes]);
+        smallest = lower(smallest, load->values[NODE_LOAD_machine_bytes]);
+    }
+    set(&large->smallest_bytes, count > 0 ? smallest : 0);
+    set(&large->default_bytes, large_default_bytes(least));
+}
+
+/* Older builds send no hostname. */
+static void hostname_heard(struct cluster *c, uint64_t from, struct slice rest)
+{
+    if (rest.len > 0 && rest.len > rest.data[0] && from != c->options.self)
+        c->peer_news |=
+            cluster_hostname_set(&c->hostnames, from, slice_make(rest.data + 1, rest.data[0]));
+}
+
+/* The body is untrusted input. */
+void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
+{
+    unsigned count = body.len > 0 ? body.data[0] : 0;
+    size_t values = 1 + (size_t)count * 8;
+    if (count > 0 && body.len > values)
+        hostname_heard(c, from, slice_make(body.data + values, body.len - values));
+    struct node_load *load = place_of(c, from);
+    if (count == 0 || body.len < values || load == NULL)
+        return;
+    for (unsigned i = 0; i < NODE_LOAD_COUNT; i++)
+        __atomic_store_n(&load->values[i],
+                         i < count ? (int64_t)bytes_get_u64(body.data + 1 + (size_t)i * 8) : -1,
+                         __ATOMIC_RELAXED);
+    size_t usage = body.len > values ? values + 1 + body.data[values] : body.len;
+    usage = usage < body.len ? usage : body.len;
+    body = cluster_usage_decode(slice_make(body.data + usage, body.len - usage), load);
+    if (from != c->options.self)
+        refused_decode(c->shard->node->refused, from, c->shard->now_us, body);
+    flush_events_decode(c->shard->node->flush_events, c->shard->now_ms, body);
+    set(&load->node, from);
+    set(&load->told_us, c->shard->now_us);
+}
