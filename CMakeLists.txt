@@ -1,4 +1,4 @@
-# One static library per directory of src/, bottom to top, each linked only against what its row of
+# One static library per folder of a wing of src/, bottom to top, each linked only against what its row of
 # the table in tools/check-includes allows. Sources, tests, fuzz targets and benches are found by name, so
 # adding a file needs no edit here.
 cmake_minimum_required(VERSION 3.21)
@@ -14,7 +14,7 @@ set(TORC_ROCKSDB "" CACHE PATH "prefix of another RocksDB than the system's: see
 option(TORC_WERROR "warnings are errors; the presets turn it on" OFF)
 option(TORC_FUZZ "build the libFuzzer targets (clang)" OFF)
 option(TORC_COVERAGE "count executed lines for gcov, for tools/coverage" OFF)
-option(TORC_PLANTED "build in the planted bugs of src/base/planted.def, for torc-sim --bug" OFF)
+option(TORC_PLANTED "build in the planted bugs of src/common/base/planted.def, for torc-sim --bug" OFF)
 
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE RelWithDebInfo)
@@ -52,7 +52,12 @@ if(TORC_COVERAGE)
   add_compile_options(--coverage -fprofile-update=atomic -Og -g1 -Wno-format-truncation)
   add_link_options(--coverage)
 endif()
-include_directories(${CMAKE_SOURCE_DIR}/src ${CMAKE_BINARY_DIR}/generated)
+# Each wing is on the include path, so an include names only the folder: "raft/raft.h".
+set(wings common storage protocols replication commands serving runtime tool)
+list(TRANSFORM wings PREPEND ${CMAKE_SOURCE_DIR}/src/ OUTPUT_VARIABLE src_includes)
+list(TRANSFORM wings PREPEND ${CMAKE_SOURCE_DIR}/test/unit/ OUTPUT_VARIABLE test_includes)
+list(APPEND test_includes ${CMAKE_SOURCE_DIR}/test/unit)
+include_directories(${src_includes} ${CMAKE_BINARY_DIR}/generated)
 
 find_package(Threads REQUIRED)
 find_package(PkgConfig REQUIRED)
@@ -72,21 +77,21 @@ if(TORC_ROCKSDB)
 else()
   find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
 endif()
-include(src/rocks/wraps.cmake)
+include(src/runtime/rocks/wraps.cmake)
 set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
 
 add_custom_target(libraries) # all of src but the programs
 add_custom_target(programs)  # what a user runs
 add_custom_target(fuzzers)
 
-# torc_library(base DEPS ...): all .c and .cc below src/base -> libtorc_base.a
+# torc_library(base DEPS ...): all .c and .cc below src/common/base -> libtorc_base.a
 function(torc_library name)
   cmake_parse_arguments(A "" "" "DEPS" ${ARGN})
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.c
-    ${CMAKE_SOURCE_DIR}/src/${name}/*.cc)
-  if(NOT sources)
-    return()
+  file(GLOB folder ${CMAKE_SOURCE_DIR}/src/*/${name})
+  if(NOT IS_DIRECTORY "${folder}")
+    message(FATAL_ERROR "exactly one wing of src must have the folder ${name}")
   endif()
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${folder}/*.c ${folder}/*.cc)
   add_library(torc_${name} STATIC ${sources})
   add_dependencies(libraries torc_${name})
   foreach(dep ${A_DEPS})
@@ -138,16 +143,16 @@ torc_library(cli DEPS torc_backup torc_transfer torc_bench edit)
 # The messages of etcd's API.
 set(schema ${CMAKE_BINARY_DIR}/generated/etcd/schema.pb-c)
 file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/generated)
-add_custom_command(OUTPUT ${schema}.c ${schema}.h DEPENDS src/etcd/schema.proto VERBATIM
-  COMMAND ${PROTOC_C} -I${CMAKE_SOURCE_DIR}/src --c_out=${CMAKE_BINARY_DIR}/generated etcd/schema.proto)
+add_custom_command(OUTPUT ${schema}.c ${schema}.h DEPENDS src/storage/etcd/schema.proto VERBATIM
+  COMMAND ${PROTOC_C} -I${CMAKE_SOURCE_DIR}/src/storage --c_out=${CMAKE_BINARY_DIR}/generated etcd/schema.proto)
 add_custom_target(schema DEPENDS ${schema}.c ${schema}.h)
 target_sources(torc_etcd PRIVATE ${schema}.c)
 add_dependencies(torc_etcd schema)
 
 # The status page is a part of torcd.
-file(GLOB pages CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/run/pages/*)
-set_source_files_properties(src/run/page_files.c PROPERTIES OBJECT_DEPENDS "${pages}"
-  COMPILE_DEFINITIONS PAGES="${CMAKE_SOURCE_DIR}/src/run/pages")
+file(GLOB pages CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/runtime/run/http/pages/*)
+set_source_files_properties(src/runtime/run/http/page_files.c PROPERTIES OBJECT_DEPENDS "${pages}"
+  COMPILE_DEFINITIONS PAGES="${CMAKE_SOURCE_DIR}/src/runtime/run/http/pages")
 
 # sim, the simulator: beside src, as no program of a user holds it. Its disk and its cold tier are
 # a library of their own, below it: the store's tests use them too.
@@ -191,13 +196,13 @@ if(TARGET torcd)
 endif()
 # For tests of upgrades, no user runs them: a build that does not know the newest feature, and builds of
 # the next protocol version and the one after it.
-add_executable(torcd-before-quorum src/bin/torcd.c src/wire/version.c)
+add_executable(torcd-before-quorum src/bin/torcd.c src/common/wire/version.c)
 target_compile_definitions(torcd-before-quorum PRIVATE TORC_WIRE_BEFORE_QUORUM)
 set_target_properties(torcd-before-quorum PROPERTIES LINKER_LANGUAGE CXX)
 target_link_libraries(torcd-before-quorum PRIVATE torc_run build_name)
 foreach(version 2 3)
   set(target torcd-v${version})
-  add_executable(${target} src/bin/torcd.c src/wire/version.c)
+  add_executable(${target} src/bin/torcd.c src/common/wire/version.c)
   target_compile_definitions(${target} PRIVATE TORC_WIRE_VERSION=${version})
   set_target_properties(${target} PROPERTIES LINKER_LANGUAGE CXX)
   target_link_libraries(${target} PRIVATE torc_run build_name)
@@ -240,7 +245,7 @@ include(CTest)
 file(GLOB support CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/test/unit/support/*.c)
 if(support)
   add_library(torc_test_support STATIC ${support})
-  target_include_directories(torc_test_support PUBLIC ${CMAKE_SOURCE_DIR}/test/unit)
+  target_include_directories(torc_test_support PUBLIC ${test_includes})
   target_link_libraries(torc_test_support PUBLIC torc_sim_store torc_rocks crypto)
 endif()
 
@@ -276,7 +281,7 @@ target_link_options(torc_test_cases INTERFACE -Wl,--wrap=_cmocka_run_group_tests
 function(torc_test_program target)
   add_executable(${target} ${ARGN})
   add_dependencies(units ${target})
-  target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/test/unit)
+  target_include_directories(${target} PRIVATE ${test_includes})
   target_compile_options(${target} PRIVATE ${TORC_TEST_OPTIONS})
   target_link_options(${target} PRIVATE ${TORC_TEST_LINKER})
   set_target_properties(${target} PROPERTIES LINKER_LANGUAGE CXX)
@@ -316,17 +321,20 @@ foreach(row ${rows})
   endif()
   set(case ${CMAKE_MATCH_3})
   list(APPEND cases_${CMAKE_MATCH_2}_${CMAKE_MATCH_1} ${case})
-  string(REPLACE unit/scenarios scenarios source test/unit/${CMAKE_MATCH_2}.c)
-  file(READ ${CMAKE_SOURCE_DIR}/${source} text)
+  file(GLOB source test/${CMAKE_MATCH_2}.c test/unit/${CMAKE_MATCH_2}.c test/unit/*/${CMAKE_MATCH_2}.c)
+  if(NOT source)
+    message(FATAL_ERROR "test/unit/faults.txt: no such program: ${row}")
+  endif()
+  file(READ ${source} text)
   if(NOT case STREQUAL "*" AND NOT text MATCHES "[(]${case}[,)]")
     message(FATAL_ERROR "test/unit/faults.txt: no such case: ${row}")
   endif()
 endforeach()
 
-# test/unit/<dir>/test_<module>.c -> one ctest each, linked with its directory and what is below it.
+# test/unit/<wing>/<dir>/test_<module>.c -> one ctest each, linked with its directory and what is below it.
 # test/scenarios/test_<name>.c -> the same, linked with the simulator.
 # Its cases of the faults tier are further ctests, unit/<dir>/test_<module>/<kind>.
-file(GLOB units CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/test/unit/*/test_*.c
+file(GLOB_RECURSE units CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/test/unit/test_*.c
   ${CMAKE_SOURCE_DIR}/test/scenarios/test_*.c)
 foreach(source ${units})
   get_filename_component(name ${source} NAME_WE)
@@ -390,7 +398,7 @@ foreach(source ${fuzzers})
     set_tests_properties(unit/fuzz/${name} PROPERTIES TIMEOUT ${TORC_TEST_TIMEOUT_S}
       ENVIRONMENT "${TORC_TEST_ENVIRONMENT}")
   endif()
-  target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR}/test/unit)
+  target_include_directories(${target} PRIVATE ${test_includes})
   if(TARGET torc_test_support)
     target_link_libraries(${target} PRIVATE torc_test_support)
   endif()

@@ -23,7 +23,7 @@
  * nobody knows, or a connection that breaks, leaves it open. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 #define CLUSTER_CALLERS       8
 

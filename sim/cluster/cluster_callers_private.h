@@ -10,7 +10,7 @@
 #include "sim/check/linear.h"
 #include "sim/check/serial.h"
 #include "sim/cluster/cluster_callers.h"
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define THINK_MEAN_US 30000
 #define PATIENCE_US   12000000 /* longer than cluster-timeout */

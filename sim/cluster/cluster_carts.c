@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/number.h"
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define CLIENTS       3u
 #define FIRST_CLIENT  70u /* the first client's id in the trace */

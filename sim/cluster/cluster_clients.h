@@ -4,7 +4,7 @@
 #pragma once
 
 #include "sim/check/history.h"
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 #define CLUSTER_CLIENTS     8
 #define CLUSTER_CLIENT_KEYS 48

@@ -14,7 +14,7 @@
  * Failure: `late`, when a key shows "old" after that. */
 #pragma once
 
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define CLUSTER_LATE_KEYS 16
 

@@ -17,7 +17,7 @@
  * Failures: `died_early`, `lives_on`, `came_back`, `ttl` and `reply`. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 #define CLUSTER_LIVES_CLIENTS  6
 #define CLUSTER_LIVES_APART_MS 100 /* correct clocks differ by less than this */

@@ -1,7 +1,7 @@
 /* Checks that a strong keyspace's replicas are equal, once a simulated cluster has settled. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 /* Builds the workload's i-th key for a lookup on host `h`, and may store its name in `bytes`.
  * Returns false past the last key. */

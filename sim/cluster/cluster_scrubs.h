@@ -2,8 +2,8 @@
  * none may be found to differ, and none to be unreadable unless a disk was damaged. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
-#include "sim/cluster/cluster_damage.h"
+#include "sim/node/cluster_app.h"
+#include "sim/node/cluster_damage.h"
 
 struct cluster_scrubs {
     struct cluster_sim *sim;

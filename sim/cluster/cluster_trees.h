@@ -2,7 +2,7 @@
  * all shards, and nothing was written since. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 /* Returns the first fault, or NULL. Each live collection must pass verify_collection() and own its
  * object, and each tree node must have an object. With `swept`, each object must also belong to a

@@ -7,10 +7,10 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "group/quorums.h"
 #include "ring/slot.h"
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define THINK_MEAN_US 20000
 #define PATIENCE_US   12000000 /* longer than cluster-timeout */

@@ -22,7 +22,7 @@
  * Failures: `beaten`, `count`, `apart`, `reply` and `majority`. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 #define CLUSTER_VALUES_CLIENTS 6
 #define CLUSTER_VALUES_SPACE   "q"

@@ -10,7 +10,7 @@
  * Checked: each key is linearizable and transactions are strictly serializable, what was written
  * before there was a cluster included; after healing all moves come to their end, everybody knows
  * the newest state, every partition serves, nothing stays locked; others take over from a node
- * whose disk hangs (sim/cluster/cluster_hang.h); writes that are held up undo no later ones
+ * whose disk hangs (sim/node/cluster_hang.h); writes that are held up undo no later ones
  * (sim/cluster/cluster_late.h); then the owners of a partition hold the same rows.
  *
  * The workload `scrub` is the same with replicas' rows compared all the time; `backup` is that with
@@ -25,11 +25,11 @@
 #include "sim/check/linear.h"
 #include "sim/cluster/cluster_callers.h"
 #include "sim/cluster/cluster_clients.h"
-#include "sim/cluster/cluster_damage.h"
-#include "sim/cluster/cluster_hang.h"
 #include "sim/cluster/cluster_late.h"
 #include "sim/cluster/cluster_rows.h"
 #include "sim/cluster/cluster_scrubs.h"
+#include "sim/node/cluster_damage.h"
+#include "sim/node/cluster_hang.h"
 #include "sim/world/kv_machine.h"
 #include "wire/version.h"
 

@@ -9,8 +9,8 @@
  * a drill needs no checks between its steps. A failure has the name of its drill. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_app.h"
+#include "sim/node/cluster_conn.h"
 
 #define DRILL_NODES       4
 #define DRILL_OWNERS      3

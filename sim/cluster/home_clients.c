@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "sim/cluster/reshard_watch.h"
+#include "sim/node/reshard_watch.h"
 
 #define WRITERS   3
 #define MAKERS    2

@@ -8,8 +8,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/number.h"
-#include "sim/cluster/cluster_conn.h"
 #include "sim/cluster/versions.h"
+#include "sim/node/cluster_conn.h"
 
 #define CLIENTS         4
 #define KEYS            40 /* "k00" ...; client i writes those that are i modulo CLIENTS */

@@ -17,7 +17,7 @@
  *   `gap`      a power cut has lost a write and kept a later one */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 struct keys_clients;
 

@@ -14,17 +14,17 @@
  * down, no node could know the time.
  *
  * Checked: the rules of sim/cluster/cluster_lives.h for each key. After healing all nodes serve
- * again, and others take over from a node whose disk hangs (sim/cluster/cluster_hang.h). */
+ * again, and others take over from a node whose disk hangs (sim/node/cluster_hang.h). */
 #include "sim/cluster/lives_workload.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "sim/cluster/cluster_app.h"
-#include "sim/cluster/cluster_hang.h"
 #include "sim/cluster/cluster_lives.h"
 #include "sim/member/member_world.h"
+#include "sim/node/cluster_app.h"
+#include "sim/node/cluster_hang.h"
 #include "sim/world/faults.h"
 
 #define NODES      3

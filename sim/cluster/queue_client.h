@@ -3,7 +3,7 @@
  * fails the run as `reply`. */
 #pragma once
 
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define QUEUE_PIPELINE_MAX 16
 

@@ -20,7 +20,6 @@
 #include "base/mem.h"
 #include "sim/cluster/atomic_clients.h"
 #include "sim/cluster/cache_clients.h"
-#include "sim/cluster/cluster_damage.h"
 #include "sim/cluster/cluster_trees.h"
 #include "sim/cluster/deferred_client.h"
 #include "sim/cluster/edits_client.h"
@@ -31,6 +30,7 @@
 #include "sim/cluster/queue_bulk.h"
 #include "sim/cluster/queue_jobs.h"
 #include "sim/cluster/queue_serial.h"
+#include "sim/node/cluster_damage.h"
 #include "sim/world/faults.h"
 
 #define NODES      3

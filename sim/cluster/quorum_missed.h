@@ -9,7 +9,7 @@
  * That client must not see the old values, and its writes must survive. Failure: `missed`. */
 #pragma once
 
-#include "sim/cluster/cluster_talk.h"
+#include "sim/node/cluster_talk.h"
 
 struct quorum_missed {
     struct cluster_sim *sim;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 
 #define TAKES_US 44000000 /* how long a flush still deletes new writes, plus clock skew */
 #define DEAD_US  500000

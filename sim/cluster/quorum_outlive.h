@@ -11,7 +11,7 @@
  * flush must never reappear. Failure: `outlive`. */
 #pragma once
 
-#include "sim/cluster/cluster_talk.h"
+#include "sim/node/cluster_talk.h"
 
 struct quorum_outlive {
     struct cluster_sim *sim;

@@ -8,7 +8,7 @@
  * Failure: `ahead`, when a node uses the wrong time to stamp writes or to expire keys. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 struct quorum_turns {
     struct cluster_sim *sim;

@@ -7,7 +7,7 @@
  * Half of the seeds use fsync always, and any nodes may lose power, even all at once. In the other
  * seeds a power cut of two nodes could lose acknowledged writes, so only processes die there.
  *
- * Clocks drift and jump within the allowed skew (sim/cluster/cluster_clocks.h).
+ * Clocks drift and jump within the allowed skew (sim/node/cluster_clocks.h).
  *
  * Once the cluster has settled, sim/cluster/quorum_missed.h and sim/cluster/quorum_outlive.h
  * arrange rare situations, and sim/cluster/quorum_cut.h checks that a majority of the owners is
@@ -20,7 +20,7 @@
  * - no node's stamps run ahead of the clocks
  * - scrubs, which compare the owners' rows throughout the run, find no difference
  * - after healing all nodes serve again, and all replicas are equal
- * - nodes serve while another node's disk hangs (sim/cluster/cluster_hang.h) */
+ * - nodes serve while another node's disk hangs (sim/node/cluster_hang.h) */
 #include "sim/cluster/quorum_workload.h"
 
 #include <inttypes.h>
@@ -29,12 +29,8 @@
 #include "base/check.h"
 #include "base/hlc.h"
 #include "base/mem.h"
-#include "sim/cluster/cluster_app.h"
 #include "sim/cluster/cluster_callers.h"
 #include "sim/cluster/cluster_carts.h"
-#include "sim/cluster/cluster_clocks.h"
-#include "sim/cluster/cluster_damage.h"
-#include "sim/cluster/cluster_hang.h"
 #include "sim/cluster/cluster_late.h"
 #include "sim/cluster/cluster_rows.h"
 #include "sim/cluster/cluster_scrubs.h"
@@ -43,6 +39,10 @@
 #include "sim/cluster/quorum_missed.h"
 #include "sim/cluster/quorum_outlive.h"
 #include "sim/cluster/quorum_turns.h"
+#include "sim/node/cluster_app.h"
+#include "sim/node/cluster_clocks.h"
+#include "sim/node/cluster_damage.h"
+#include "sim/node/cluster_hang.h"
 #include "sim/world/faults.h"
 
 #define NODES      6

@@ -1,6 +1,6 @@
-/* Nodes are lost, and an operator has their partitions rebuilt (cluster/cluster_rebuild.h), under
- * clients and faults. The lost nodes are only cut off: they keep running, keep their clients, and
- * come back at some point. A run goes through these steps:
+/* Nodes are lost, and an operator has their partitions rebuilt (cluster/state/cluster_rebuild.h),
+ * under clients and faults. The lost nodes are only cut off: they keep running, keep their clients,
+ * and come back at some point. A run goes through these steps:
  *
  *   1. the cluster forms, without faults
  *   2. one of the nodes to be lost is cut off from the other ones, for good. They are then no
@@ -24,7 +24,7 @@
 #include "ring/slot.h"
 #include "sim/cluster/cluster_callers.h"
 #include "sim/cluster/cluster_rows.h"
-#include "sim/cluster/reshard_watch.h"
+#include "sim/node/reshard_watch.h"
 #include "sim/world/faults.h"
 #include "wire/version.h"
 

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "sim/cluster/cluster_talk.h"
 #include "sim/cluster/recovery_writers.h"
+#include "sim/node/cluster_talk.h"
 
 #define NODES_MAX  3
 #define PARTITIONS 4

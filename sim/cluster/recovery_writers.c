@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "ring/slot.h"
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define HOME_WRITERS 4
 #define WRITERS_MAX  (HOME_WRITERS + 2)

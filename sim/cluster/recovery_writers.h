@@ -6,7 +6,7 @@
  * all keys, and later ones pick a key at random. A write that fails is not repeated. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 #define RECOVERY_HOME_KEYS   384  /* N is below this, and has three digits */
 #define RECOVERY_WRITE_BYTES 1000 /* of a value bN in the home */

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "sim/cluster/drill.h"
-#include "sim/cluster/reshard_watch.h"
+#include "sim/node/reshard_watch.h"
 
 #define SCENE_STRINGS 20 /* "k0" and so on, each with its number as the value */
 #define SCENE_ITEMS   30 /* of the list "@tree" */

@@ -5,13 +5,13 @@
 #include "base/mem.h"
 #include "ring/slot.h"
 #include "sim/cluster/cluster_callers.h"
-#include "sim/cluster/cluster_conn.h"
 #include "sim/cluster/cluster_workload.h"
 #include "sim/cluster/keys_workload.h"
 #include "sim/cluster/lives_workload.h"
 #include "sim/cluster/queue_workload.h"
 #include "sim/cluster/rebuild_workload.h"
-#include "sim/cluster/reshard_watch.h"
+#include "sim/node/cluster_conn.h"
+#include "sim/node/reshard_watch.h"
 #include "sim/world/faults.h"
 
 #define FAULTY_US      (UINT64_C(6) * 1000000)

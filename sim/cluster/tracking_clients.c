@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define CLIENTS    6
 #define KEYS       48

@@ -9,7 +9,7 @@
  *   `cache`   a node still answers a client that has cached an outdated reply for over 3 seconds */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 struct tracking_clients;
 

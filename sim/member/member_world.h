@@ -1,6 +1,6 @@
-/* Members (src/member) on a simulated network, from 1 to some thousand: datagrams are lost, delayed
- * and reordered, sometimes recorded and sent again; streams arrive or do not. Nodes crash, come
- * back with another address, leave, are cut off.
+/* Members (src/protocols/member) on a simulated network, from 1 to some thousand: datagrams are
+ * lost, delayed and reordered, sometimes recorded and sent again; streams arrive or do not. Nodes
+ * crash, come back with another address, leave, are cut off.
  *
  * What must hold always is checked here, and fails the world:
  *   invented   somebody holds of a node what it never was

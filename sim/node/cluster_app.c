@@ -1,6 +1,6 @@
 /* One node of a simulated cluster as a process: its start, its turns, its stop, and the hooks of
  * its driver. cluster_app_gossip.c and cluster_app_inspect.c have the rest of cluster_app.h. */
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,10 +16,10 @@
 #include "relay/relay.h"
 #include "relay/shards.h"
 #include "route/field_expiry.h"
-#include "sim/cluster/cluster_conn.h"
-#include "sim/cluster/cluster_parts.h"
-#include "sim/cluster/cluster_watch.h"
-#include "sim/cluster/reshard_watch.h"
+#include "sim/node/cluster_conn.h"
+#include "sim/node/cluster_parts.h"
+#include "sim/node/cluster_watch.h"
+#include "sim/node/reshard_watch.h"
 #include "sim/world/tier.h"
 #include "store/engine_limit.h"
 #include "store/tier.h"
@@ -424,7 +424,7 @@ static void host_stop(struct process *p)
     free(h);
 }
 
-/* What keyspaces there are, as src/run/server_views does it. */
+/* What keyspaces there are, as src/runtime/run/cluster/server_views does it. */
 static void follow_keyspaces(struct cluster_host *h)
 {
     const struct cluster_view *view = h->shard->view;
@@ -509,7 +509,7 @@ static bool keyspaces_stored(struct cluster_host *h)
     return true;
 }
 
-/* With log_bytes_max, as rewrite() in run/shard_groups.c. */
+/* With log_bytes_max, as rewrite() in run/shard/shard_groups.c. */
 static void rewrite(struct cluster_host *h, struct cluster_part *part, uint64_t end_lsn)
 {
     uint64_t bytes_max = h->sim->log_bytes_max;

@@ -4,13 +4,13 @@
 #pragma once
 
 #include "base/list.h"
-#include "cluster/cluster.h"
+#include "cluster/driver/cluster.h"
 #include "command/front.h"
 #include "machine/machine.h"
 #include "node/config.h"
 #include "node/node.h"
-#include "sim/cluster/cluster_holds.h"
 #include "sim/member/member_world.h"
+#include "sim/node/cluster_holds.h"
 #include "sim/world/process.h"
 
 #define CLUSTER_SIM_NODES      8
@@ -62,8 +62,8 @@ struct cluster_host { /* one life of a process */
     struct list_head requests; /* the caller's */
     struct front_group *fronts;
     struct grpc_port *port; /* on the first shard; NULL: none */
-    struct list_head conns; /* sim/cluster/cluster_conn.h */
-    /* sim/cluster/cluster_watch.h: epochs of the members of groups that it leads, 0: it does not */
+    struct list_head conns; /* sim/node/cluster_conn.h */
+    /* sim/node/cluster_watch.h: epochs of the members of groups that it leads, 0: it does not */
     uint64_t led[CLUSTER_SIM_PARTITIONS], watched_lsn;
     struct cluster_holds holds;
 };
@@ -90,7 +90,7 @@ struct cluster_sim {
     const char *etcd_keyspace;      /* that setting; NULL: nodes have no gRPC port */
     bool clock_reserved;            /* stamps are reserved ahead, as on real disks */
     bool commands;    /* no `machine`: nodes have sessions, and apply what torcd applies */
-    bool backed_up;   /* a caller makes backups: sim/cluster/cluster_holds.h checks them */
+    bool backed_up;   /* a caller makes backups: sim/node/cluster_holds.h checks them */
     bool sync_always; /* replies wait for syncs; as the processes' option says */
     struct member_world
         *members; /* who tells nodes whether their clocks are right; NULL: all are */
@@ -105,7 +105,7 @@ struct cluster_sim {
     struct prng prng;
     struct process *p[CLUSTER_SIM_NODES + 1];
     struct world_event tick;
-    uint64_t watched; /* sim/cluster/cluster_watch.h: the newest epoch looked at */
+    uint64_t watched; /* sim/node/cluster_watch.h: the newest epoch looked at */
     /* durable, of each node */
     uint64_t cluster[CLUSTER_SIM_NODES + 1];
     struct buffer promised[CLUSTER_SIM_NODES + 1];

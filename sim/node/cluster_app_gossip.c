@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 #define GOSSIP_US 200000
 #define DEAD_US   3000000 /* gossip declares a node dead after this downtime */
@@ -68,7 +68,7 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
 }
 
 /* Publishes whether the node's disk hangs. In the server, run/server_watch.c and
- * run/cluster_peers_listen.c do this on threads that don't wait for the disk. */
+ * run/cluster/cluster_peers_listen.c do this on threads that don't wait for the disk. */
 static void tell_disk(struct cluster_sim *s, unsigned i)
 {
     struct cluster_host *h = cluster_sim_runs(s, i) ? cluster_sim_life(s, i) : NULL;

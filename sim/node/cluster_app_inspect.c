@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/status.h"
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 #include "store/record.h"
 #include "store/tier.h"
 

@@ -1,4 +1,4 @@
-#include "sim/cluster/cluster_clocks.h"
+#include "sim/node/cluster_clocks.h"
 
 #define SET_EVERY_US 300000 /* one clock is set per interval, round-robin */
 #define DRIFT_US     (SET_EVERY_US * CLUSTER_SIM_NODES * (uint64_t)SIM_CLOCK_DRIFT_PPM_MAX / 1000000)

@@ -6,7 +6,7 @@
  * sim/cluster/lives_workload.c. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 struct cluster_clocks {
     struct cluster_sim *sim;

@@ -1,4 +1,4 @@
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #include <stdarg.h>
 #include <stdio.h>

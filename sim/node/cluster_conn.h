@@ -1,9 +1,10 @@
-/* A client's connection to a simulated node: a session (command/session.h) as src/run/conn hosts
- * it, with commands going in as lines and replies coming out whole. */
+/* A client's connection to a simulated node: a session (command/session.h) as
+ * src/runtime/run/shard/conn hosts it, with commands going in as lines and replies coming out
+ * whole. */
 #pragma once
 
 #include "command/session.h"
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 #include "wire/resp_reply.h"
 
 struct cluster_conn;

@@ -1,4 +1,4 @@
-#include "sim/cluster/cluster_damage.h"
+#include "sim/node/cluster_damage.h"
 
 #include "base/status.h"
 

@@ -4,7 +4,7 @@
  * node keeps its id, and its process_birth() changes. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 struct cluster_damage {
     struct world_event event;

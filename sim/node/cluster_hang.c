@@ -1,4 +1,4 @@
-#include "sim/cluster/cluster_hang.h"
+#include "sim/node/cluster_hang.h"
 
 #include <inttypes.h>
 

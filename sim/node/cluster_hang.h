@@ -11,7 +11,7 @@
  * Failures: `hung_leads`, and `hung_serves` when clients are not served. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 /* The failover time that docs/operations/recovery.md promises. */
 #define CLUSTER_HANG_LED_US 10000000

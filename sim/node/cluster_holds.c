@@ -1,9 +1,9 @@
-#include "sim/cluster/cluster_holds.h"
+#include "sim/node/cluster_holds.h"
 
 #include "base/check.h"
 #include "group/group_private.h"
 #include "node/timing.h"
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 /* The limit as the manual states it. The server's constant is not used, so changing it fails
  * here. */

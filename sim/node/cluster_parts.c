@@ -1,4 +1,4 @@
-#include "sim/cluster/cluster_parts.h"
+#include "sim/node/cluster_parts.h"
 
 #include "base/check.h"
 #include "wire/frame.h"
@@ -250,7 +250,7 @@ bool cluster_parts_have_mail(const struct cluster_host *h)
     return false;
 }
 
-/* --- frames, as src/net/peers_frames.c shares them out --- */
+/* --- frames, as src/runtime/net/peers_frames.c shares them out --- */
 
 void cluster_parts_frame(struct cluster_host *h, struct slice bytes)
 {

@@ -3,7 +3,7 @@
  * runs in the same turn, so that none is held when it ends. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 /* Before the shards are made; the host's ops are a copy of the process' already. */
 void cluster_parts_tap(struct cluster_host *h);

@@ -1,4 +1,4 @@
-#include "sim/cluster/cluster_talk.h"
+#include "sim/node/cluster_talk.h"
 
 #include <stdio.h>
 

@@ -2,7 +2,7 @@
  * is answered. A pipeline is usually KEYSPACE USE, followed by one command for each key. */
 #pragma once
 
-#include "sim/cluster/cluster_conn.h"
+#include "sim/node/cluster_conn.h"
 
 #define CLUSTER_TALK_KEYS 8
 

@@ -1,4 +1,4 @@
-#include "sim/cluster/cluster_watch.h"
+#include "sim/node/cluster_watch.h"
 
 #include <inttypes.h>
 

@@ -6,7 +6,7 @@
  *   config_back   no leader goes back to the members of an older row */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 /* A node got a view. */
 void cluster_watch_view(struct cluster_sim *s, const struct cluster_view *view);

@@ -1,12 +1,12 @@
-#include "sim/cluster/reshard_watch.h"
+#include "sim/node/reshard_watch.h"
 
 #include <string.h>
 
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_reshard.h"
 #include "command/front_state.h"
 #include "ring/slot.h"
 #include "route/reach.h"
-#include "sim/cluster/reshard_compare.h"
+#include "sim/node/reshard_compare.h"
 
 static uint16_t place_of(const struct cluster_sim *s, unsigned partition)
 {

@@ -1,9 +1,10 @@
-/* Follows the attempts to spread a home (route/reshard.h) in a simulated cluster. It counts their
- * outcomes, reports each step that a node enters, and runs reshard_compare.h at each switch. */
+/* Follows the attempts to spread a home (route/reshard/reshard.h) in a simulated cluster. It counts
+ * their outcomes, reports each step that a node enters, and runs reshard_compare.h at each switch.
+ */
 #pragma once
 
 #include "node/reshard_status.h"
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 struct reshard_watch { /* cluster_sim.reshard points to it */
     /* set by the caller */

@@ -1,5 +1,6 @@
 /* The environment of one replica in the workload `replica`: a log, the rows derived from it, and a
- * clock for stamps. It gives the core only the guarantees that src/replica/replica.h requires.
+ * clock for stamps. It gives the core only the guarantees that src/protocols/replica/replica.h
+ * requires.
  *
  * The log survives kill -9 up to `written`, and a power cut up to `synced`; a random prefix of the
  * rest survives, too. Rows put before the last flush may need a fetch, which completes some steps

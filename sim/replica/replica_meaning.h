@@ -1,5 +1,6 @@
-/* Decodes and merges the records of a quorum keyspace independently of src/replica/version.c, so
- * that bugs there are detected, too. src/replica/version.h describes the layout and the rules.
+/* Decodes and merges the records of a quorum keyspace independently of
+ * src/protocols/replica/version.c, so that bugs there are detected, too.
+ * src/protocols/replica/version.h describes the layout and the rules.
  *
  * Values in the workload `replica` are integers. Results are immutable and belong to the arena.
  * NULL always means "no record". */

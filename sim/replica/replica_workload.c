@@ -1,5 +1,5 @@
-/* The workload `replica`: src/replica, the protocol core of quorum keyspaces, with 3 or 5 replicas
- * of one partition and three keys.
+/* The workload `replica`: src/protocols/replica, the protocol core of quorum keyspaces, with 3 or 5
+ * replicas of one partition and three keys.
  *
  * It simulates no processes, disks or threads, only steps. In each step a client writes or reads,
  * messages arrive, a log is synced, or a fault happens. So a run takes about a millisecond, and

@@ -35,7 +35,7 @@ static int identity_find(struct process *p)
     return identity_save(sim_disk_disk(p->home), &p->identity);
 }
 
-/* As datadir_begin() of src/run. */
+/* As datadir_begin() of src/runtime/run. */
 static int identity_begin(struct process *p, const struct log_recovery *report)
 {
     struct identity *id = &p->identity;

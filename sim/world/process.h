@@ -1,9 +1,9 @@
 /* A simulated process: the environment (node/env.h) of one shard, with the machine under it.
  *
  * It owns a disk for the commit log, one for its identity, a cold tier and two clocks; the commit
- * log on them is the real one (log/log.h), driven as src/host/committer.c drives it: written at
- * once, synced later, one sync for all that waits, spares made ahead, dead segments recycled. What
- * runs on top is an application, given as a table of upcalls.
+ * log on them is the real one (log/log.h), driven as src/runtime/host/committer.c drives it:
+ * written at once, synced later, one sync for all that waits, spares made ahead, dead segments
+ * recycled. What runs on top is an application, given as a table of upcalls.
  *
  * Everything happens in turns, as on a shard's thread: what arrives (messages, finished work, due
  * timers, a sync) makes the process ready, a little later a turn takes all of it. A paused process
@@ -110,7 +110,8 @@ unsigned process_life(const struct process *p);     /* counts starts */
 void process_send(struct process *p, unsigned to, struct slice bytes);
 void process_ready(struct process *p); /* a turn soon */
 /* Where the application's clock is, which may be ahead of the wall, and the highest stamp that it
- * was refused (0: none): stamps are reserved beyond both, as datadir_reserve() of src/run does. */
+ * was refused (0: none): stamps are reserved beyond both, as datadir_reserve() of src/runtime/run
+ * does. */
 void process_clock_at(struct process *p, uint64_t now_ms, uint64_t wanted);
 void process_truncate(struct process *p, uint64_t lsn); /* the log below is not needed */
 bool process_dying(const struct process *p);            /* nothing that happens now is seen */

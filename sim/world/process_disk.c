@@ -20,7 +20,7 @@ struct process_copy {
 static int policy_sync_log(void *ctx)
 {
     const struct process *p = ctx;
-    if (p->log == NULL && !p->dying) /* a flush during the replay, as in src/run */
+    if (p->log == NULL && !p->dying) /* a flush during the replay, as in src/runtime/run */
         return 0;
     return PLANTED(single_flush_before_log) ? 0 : process_log_sync_now(ctx);
 }

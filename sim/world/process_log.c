@@ -1,6 +1,7 @@
-/* The commit log under a simulated process: what src/host/committer.c does with two threads, in
- * events. Syncs take time, and take effect somewhere in the middle of it; spares are made and dead
- * segments taken away one at a time, so that a crash comes between any two of these steps. */
+/* The commit log under a simulated process: what src/runtime/host/committer.c does with two
+ * threads, in events. Syncs take time, and take effect somewhere in the middle of it; spares are
+ * made and dead segments taken away one at a time, so that a crash comes between any two of these
+ * steps. */
 #include "base/check.h"
 #include "base/status.h"
 #include "node/shard.h"

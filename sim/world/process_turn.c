@@ -483,7 +483,7 @@ void process_clock_at(struct process *p, uint64_t now_ms, uint64_t wanted)
     p->app_clock_ms = now_ms;
 }
 
-/* As datadir_reserve() of src/run. */
+/* As datadir_reserve() of src/runtime/run. */
 static void clock_reserve(struct process *p)
 {
     uint64_t now_ms = process_wall_ms(p);

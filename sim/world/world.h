@@ -38,7 +38,7 @@ void world_free(struct world *w); /* events still armed are not touched */
 uint64_t world_seed(const struct world *w);
 uint64_t world_now_us(const struct world *w);
 
-/* Whether database 0 begins as a home, which the run spreads (sim/cluster/reshard_watch.h). */
+/* Whether database 0 begins as a home, which the run spreads (sim/node/reshard_watch.h). */
 bool world_reshards(const struct world *w);
 void world_set_reshards(struct world *w);
 

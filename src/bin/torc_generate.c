@@ -9,7 +9,7 @@
 #include "base/json_text.h"
 #include "catalog/command.h"
 #include "client/options.h"
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 #include "node/config.h"
 #include "wire/member_message.h"
 #include "wire/message.h"
@@ -113,7 +113,7 @@ static void append_title(struct buffer *out, const char *title, const char *tabl
 
 static void print_commands(struct buffer *out)
 {
-    append_title(out, "Commands", "src/catalog/commands.def");
+    append_title(out, "Commands", "src/commands/catalog/commands.def");
     buffer_append_str(out,
                       "This page lists every command. `Since` is the Redis version that introduced "
                       "the command, or the Torc version (0.x) for Torc's own.\n"
@@ -154,7 +154,9 @@ static void append_cluster_settings(struct buffer *out)
 
 static void print_settings(struct buffer *out)
 {
-    append_title(out, "Settings", "src/node/config_table.h and src/cluster/cluster_setting.h");
+    append_title(
+        out, "Settings",
+        "src/replication/node/config_table.h and src/replication/cluster/state/cluster_setting.h");
     buffer_append_str(
         out,
         "This page lists every setting of a node, and those of the [whole "
@@ -227,7 +229,7 @@ static void append_options(struct buffer *out, enum options_section section, con
 
 static void print_torc(struct buffer *out)
 {
-    append_title(out, "The `torc` tool", "src/cli/verbs.def and src/client/options.def");
+    append_title(out, "The `torc` tool", "src/tool/cli/verbs.def and src/tool/client/options.def");
     buffer_append_str(out,
                       "`torc [options] command [argument ...]` sends one [command](commands.md) to "
                       "a server, or runs one of the verbs below.\n"
@@ -249,7 +251,7 @@ static void print_torc(struct buffer *out)
     append_options(out, OPTIONS_BACKUP, "[Backup](operations/backup.md)");
 }
 
-/* --- messages between nodes, for src/wire/README.md --- */
+/* --- messages between nodes, for src/common/wire/README.md --- */
 
 struct message_row {
     const char *name, *sender, *receiver, *purpose;
@@ -286,10 +288,11 @@ static void append_messages(struct buffer *out, const char *title, const struct 
 
 static void print_messages(struct buffer *out)
 {
-    append_messages(out, "In frames over TCP (`src/wire/messages.def`):", link_messages,
+    append_messages(out, "In frames over TCP (`src/common/wire/messages.def`):", link_messages,
                     ARRAY_SIZE(link_messages));
-    append_messages(out, "Between members, by UDP and for `sync` by TCP (`src/wire/members.def`):",
-                    datagram_messages, ARRAY_SIZE(datagram_messages));
+    append_messages(
+        out, "Between members, by UDP and for `sync` by TCP (`src/common/wire/members.def`):",
+        datagram_messages, ARRAY_SIZE(datagram_messages));
     buffer_append_str(out, "\n");
 }
 
@@ -317,7 +320,7 @@ static void append_feature(struct buffer *out, unsigned number, const char *allo
 
 static void print_features(struct buffer *out)
 {
-    append_title(out, "Features", "src/wire/features.def");
+    append_title(out, "Features", "src/common/wire/features.def");
     buffer_append_str(
         out,
         "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
@@ -351,9 +354,9 @@ static void print_metrics(struct buffer *out)
     static const char *const rows[][4] = {
 #define SECTION(title)                       {title},
 #define METRIC(id, type, name, labels, help) {name, #type, labels, help},
-#include "run/metrics.def"
+#include "run/http/metrics.def"
     };
-    append_title(out, "Metrics", "src/run/metrics.def");
+    append_title(out, "Metrics", "src/runtime/run/http/metrics.def");
     buffer_append_str(out,
                       "Each node serves these metrics at `/metrics`. "
                       "[Monitoring](operations/monitoring.md) shows how to scrape them.\n\n"
@@ -383,7 +386,7 @@ static const struct panel panels[] = {
 #define SECTION(title)                    {title, NULL, NULL, NULL},
 #define PANEL(title, unit, query, legend) {title, unit, query, legend},
 #define METRIC(...)
-#include "run/metrics.def"
+#include "run/http/metrics.def"
 };
 
 /* With what stands for `$of` and `$t` in Grafana. */
@@ -443,7 +446,7 @@ static void print_dashboard(struct buffer *out)
     buffer_append_str(
         out,
         "{\n  \"title\": \"Torc\",\n  \"uid\": \"torc\",\n  \"tags\": [\"torc\"],\n"
-        "  \"description\": \"Made from src/run/metrics.def by tools/generate.\",\n"
+        "  \"description\": \"Made from src/runtime/run/http/metrics.def by tools/generate.\",\n"
         "  \"schemaVersion\": 37,\n  \"editable\": true,\n  \"refresh\": \"10s\",\n"
         "  \"time\": {\"from\": \"now-1h\", \"to\": \"now\"},\n  \"templating\": {\"list\": [\n"
         "    {\"name\": \"datasource\", \"type\": \"datasource\", \"query\": \"prometheus\"},\n"

@@ -9,8 +9,8 @@
 #include "base/check.h"
 #include "base/reader.h"
 #include "base/status.h"
-#include "cluster/cluster_next.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_next.h"
+#include "cluster/state/cluster_state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

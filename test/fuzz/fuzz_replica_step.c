@@ -409,7 +409,7 @@ static void freeze(struct world *w)
     replica_keep(w->r);
 }
 
-/* Mimics the end of a turn (src/group/quorums.c). */
+/* Mimics the end of a turn (src/replication/group/quorums.c). */
 static void settle(struct world *w)
 {
     uint64_t puts = replica_puts(w->r);

@@ -97,7 +97,7 @@ def check_moved(server, store, *words):
     return lists
 
 
-# --- rows of BACKUP READ (src/wire/backup_row.h) ---
+# --- rows of BACKUP READ (src/common/wire/backup_row.h) ---
 
 Row = collections.namedtuple("Row", "kind form space expire_ms key value")
 ROW, PUT, DELETE, DECISION = 1, 2, 3, 4

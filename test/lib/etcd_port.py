@@ -1,6 +1,6 @@
 """Servers with the etcd port, and a raw client of it: HTTP/2 frames and protobuf fields, so that a test can send what no library would.
 
-A message is a list of (field number, value) pairs, where a value is a number, bytes or a message. src/etcd/schema.proto has the numbers.
+A message is a list of (field number, value) pairs, where a value is a number, bytes or a message. src/storage/etcd/schema.proto has the numbers.
 """
 
 import collections

@@ -20,8 +20,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_inner.h"
-#include "sim/cluster/cluster_app.h"
+#include "cluster/driver/cluster_inner.h"
+#include "sim/node/cluster_app.h"
 #include "wire/version.h"
 
 #define KEYS 64

@@ -1,5 +1,5 @@
-/* For tests of the lane (route/lane.h): measures the cost of requests in script runs, log entries
- * and transaction steps. Each script calls PING once, which counts its runs. */
+/* For tests of the lane (route/lane/lane.h): measures the cost of requests in script runs, log
+ * entries and transaction steps. Each script calls PING once, which counts its runs. */
 #pragma once
 
 #include "catalog/command.h"

@@ -2,8 +2,8 @@
  * nodes' views a millisecond later. */
 #pragma once
 
-#include "cluster/cluster.h"
-#include "cluster/cluster_spread.h"
+#include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_spread.h"
 #include "reach_rig.h"
 
 static struct cluster_proposal *proposal;

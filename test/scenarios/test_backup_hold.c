@@ -1,11 +1,11 @@
 /* How long a write waits for a backup whose coordinator sends no further step
- * (route/serve_backup.h), and the error of a backup that can't pause any partition. */
+ * (route/backup/serve_backup.h), and the error of a backup that can't pause any partition. */
 #include "node/timing.h"
 #include "reach_rig.h"
 #include "relay/route_layer.h"
+#include "route/backup/serve_backup.h"
 #include "route/reach.h"
 #include "route/route.h"
-#include "route/serve_backup.h"
 
 #define WRITE_US 15000 /* allows for a normal write and for clock drift */
 

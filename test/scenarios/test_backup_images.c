@@ -1,7 +1,7 @@
 /* A node drops backup images when they are no longer read, or when its disk is nearly full
- * (route/backup_images.h). */
+ * (route/backup/backup_images.h). */
 #include "reach_rig.h"
-#include "route/backup_images.h"
+#include "route/backup/backup_images.h"
 
 #define ID        7
 #define SECOND_US UINT64_C(1000000)

@@ -5,8 +5,8 @@
 #include "command/front_state.h"
 #include "command/session_state.h"
 #include "reach_rig.h"
-#include "route/long_replies.h"
 #include "route/reach.h"
+#include "route/serve/long_replies.h"
 #include "support/skip.h"
 
 #define POPPED(element) "*2\r\n$1\r\na\r\n$1\r\n" element "\r\n"

@@ -1,7 +1,7 @@
 /* The cluster's driver on simulated nodes: founding, joining, leaving, and storms. */
 #include "cluster_rig.h"
 
-#include "cluster/cluster_name.h"
+#include "cluster/state/cluster_name.h"
 
 static void test_alone(void **state)
 {

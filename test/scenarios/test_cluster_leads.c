@@ -1,9 +1,9 @@
 /* In a settled cluster, each partition is led by the owner that ring_leaders() names, unless an
- * operator has chosen another (cluster/cluster_lead.c). */
+ * operator has chosen another (cluster/driver/cluster_lead.c). */
 #include "cluster_rig.h"
 
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_leader_zone.h"
+#include "cluster/state/cluster_leader_zone.h"
+#include "cluster/status/cluster_health.h"
 #include "ring/leaders.h"
 
 #define SIZES_US 5000000 /* as in torcd */

@@ -1,6 +1,6 @@
 /* Node 3 is permanently lost, and a replica on node 2 has stopped. The partition is rebuilt from
  * node 1. */
-#include "cluster/cluster_outlook.h"
+#include "cluster/status/cluster_outlook.h"
 #include "group/group_private.h"
 
 #include "cluster_rig.h"

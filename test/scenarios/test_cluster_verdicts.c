@@ -1,7 +1,7 @@
 /* A reported fault stays in effect until it is known to be over, even if the reporting node dies or
  * becomes unreachable. The faults here are a broken link, a leaderless partition, a lagging
  * replica, and replicas that differ. Clocks are tested in test_group_faults.c and test_member.c. */
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 #include "cluster_rig.h"
 #include "ring/slot.h"
 #include "sim/world/process_private.h"

@@ -1,5 +1,5 @@
 /* A node of three dies: how soon the others lead its partitions (raft/election.c), and that they
- * hand none back to it (cluster/cluster_lead.c). */
+ * hand none back to it (cluster/driver/cluster_lead.c). */
 #include "cluster_rig.h"
 
 #define PARTITIONS    32

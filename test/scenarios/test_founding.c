@@ -1,7 +1,7 @@
 /* Nodes that bootstrap a cluster of quorum keyspaces together first agree on its settings. */
 #include "cluster_rig.h"
 
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 
 static const struct cluster_founding quorum = {RING_QUORUM, 3, 1, 3, 0};
 

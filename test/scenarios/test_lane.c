@@ -1,7 +1,7 @@
-/* The cost of scripts on strings in the lane (route/lane.h). */
+/* The cost of scripts on strings in the lane (route/lane/lane.h). */
 #include "acl/users.h"
 #include "lane_rig.h"
-#include "route/lane.h"
+#include "route/lane/lane.h"
 #include "script/script.h"
 
 #define FOLLOW                                                                    \

@@ -1,4 +1,4 @@
-/* Collections in one partition of a cluster: the lane (route/lane.h), MACHINE_ROWS
+/* Collections in one partition of a cluster: the lane (route/lane/lane.h), MACHINE_ROWS
  * (machine/machine_writes.h), and reads. */
 #include "base/planted.h"
 #include "command/atomic/eval.h"

@@ -1,6 +1,6 @@
-/* The checks of members are able to fail: each bug planted in src/member is found by the random
- * histories within some seeds. The sources are part of this program, built with TORC_PLANTED, so
- * the libraries' are not linked. */
+/* The checks of members are able to fail: each bug planted in src/protocols/member is found by the
+ * random histories within some seeds. The sources are part of this program, built with
+ * TORC_PLANTED, so the libraries' are not linked. */
 #ifndef TORC_PLANTED
 #define TORC_PLANTED
 #endif

@@ -5,7 +5,7 @@
 #include "node/busy.h"
 #include "node/config.h"
 #include "reach_rig.h"
-#include "route/census.h"
+#include "route/nodes/census.h"
 #include "wire/version.h"
 
 #define NODES      3

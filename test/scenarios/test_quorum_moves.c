@@ -26,7 +26,8 @@ static const struct ring_row *row_of(unsigned p)
     return ring_map_row(cluster_state_map(rig.state), LAYER, p);
 }
 
-/* Updates the node's view and makes its replicas match it, as cluster/cluster_quorum.c does. */
+/* Updates the node's view and makes its replicas match it, as cluster/driver/cluster_quorum.c does.
+ */
 static void follow(struct host *h)
 {
     host_view(h);

@@ -8,7 +8,7 @@
 #include "reach_rig.h"
 #include "ring/slot.h"
 #include "route/reach.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 #include "route/wait_bytes.h"
 
 #define OPS (MACHINE_SWEEP + 1)

@@ -1,5 +1,5 @@
-/* Commands that are under way while their keyspace gets another layout (route/reroute.h). The
- * client `late` is at a node that hears of the change only after it has sent them. */
+/* Commands that are under way while their keyspace gets another layout (route/reshard/reroute.h).
+ * The client `late` is at a node that hears of the change only after it has sent them. */
 #include "command/session_state.h"
 #include "machine/machine_reshard.h"
 #include "obedient_log.h"

@@ -1,5 +1,5 @@
 /* A home spreads on whole nodes: trees that change meanwhile, refusals, and cancellations. */
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_reshard.h"
 #include "trees_rig.h"
 
 #define SPREAD  "KEYSPACE ALTER 0 PARTITIONS ALL ONLINE"

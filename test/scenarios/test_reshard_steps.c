@@ -1,7 +1,7 @@
 /* Single steps of spreading a home, proposed by hand: which pages and seals a partition takes, and
  * what a leader makes of those that it finds. */
-#include "cluster/cluster_private.h"
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_private.h"
+#include "cluster/state/cluster_reshard.h"
 #include "machine/machine_gate.h"
 #include "machine/machine_reshard.h"
 #include "obedient_log.h"

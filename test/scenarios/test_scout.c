@@ -3,7 +3,7 @@
 #include "base/planted.h"
 #include "lane_rig.h"
 #include "obedient_log.h"
-#include "route/txn_hints.h"
+#include "route/txn/txn_hints.h"
 #include "support/skip.h"
 
 #define SPREAD(text) EVAL(text) "2 a b\r\n"

@@ -2,7 +2,7 @@
 #include "base/planted.h"
 #include "command/front_state.h"
 #include "route/reach.h"
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 #include "sim/world/process_private.h"
 #include "support/skip.h"
 #include "txn_load.h"

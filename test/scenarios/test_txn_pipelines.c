@@ -2,7 +2,7 @@
  * different partitions. */
 #include "command/session_state.h"
 #include "reach_rig.h"
-#include "route/lane_txn.h"
+#include "route/lane/lane_txn.h"
 #include "route/reach.h"
 
 #define OUTSIDER  4 /* a node without groups */

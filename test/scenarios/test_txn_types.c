@@ -1,5 +1,5 @@
-/* Transactions on collections, and the keyspace's lane (route/lane_txn.h). Trees have tiny nodes.
- * The hash tags {a} to {d} map to four different partitions. */
+/* Transactions on collections, and the keyspace's lane (route/lane/lane_txn.h). Trees have tiny
+ * nodes. The hash tags {a} to {d} map to four different partitions. */
 #include "base/logger.h"
 #include "base/planted.h"
 #include "obedient_log.h"

@@ -7,8 +7,8 @@
 
 #include "base/planted.h"
 #include "cluster_rig.h"
-#include "sim/cluster/cluster_conn.h"
 #include "sim/cluster/cluster_trees.h"
+#include "sim/node/cluster_conn.h"
 #include "support/skip.h"
 
 #define FIELDS  48

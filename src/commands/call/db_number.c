@@ -1,7 +1,7 @@
 #include "call/db_number.h"
 
 #include "base/number.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "node/node.h"
 
 static int place_of(const struct cluster_keyspace *k)

@@ -1,5 +1,6 @@
 /* What runs commands, by what they do: declared from the table. Those about transactions, sessions
- * and AUTH are in src/command, those on data in src/handlers, all others in src/admin. */
+ * and AUTH are in src/commands/command, those on data in src/commands/handlers, all others in
+ * src/serving/admin. */
 #pragma once
 
 struct call;

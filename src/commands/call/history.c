@@ -5,7 +5,7 @@
 #include "base/planted.h"
 #include "base/reader.h"
 #include "base/status.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "group/group.h"
 #include "node/node.h"
 

@@ -5,7 +5,7 @@
  * matching keys are written from then on. Once the script holds all shards, the scan results and
  * the tracked writes together give a consistent snapshot.
  *
- * In a cluster a list is of one partition, at its leader (route/lane_keys.h). Such a list is
+ * In a cluster a list is of one partition, at its leader (route/lane/lane_keys.h). Such a list is
  * sorted, so it is read in pages, and collected only as far as these need: a batch of rows each
  * turn.
  *

@@ -4,7 +4,7 @@
 
 #include "base/logger.h"
 #include "base/planted.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/session_state.h"
 #include "node/timing.h"
 

@@ -6,7 +6,7 @@
 #include "call/db_number.h"
 #include "call/handlers.h"
 #include "catalog/missing.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "command/abandoned.h"
 #include "command/access/audit.h"
 #include "command/access/permit.h"

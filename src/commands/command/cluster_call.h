@@ -5,8 +5,8 @@
 #pragma once
 
 #include "call/call.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_look.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_look.h"
 
 /* The view that this call looks at, good until the handler returns. NULL: the node stands alone,
  * and that is replied. */

@@ -36,7 +36,7 @@ struct front_blocking {         /* owned by blocking.c */
 struct front_tracking {     /* command/tracking/tracking.h; all atomic */
     unsigned clients;       /* that have tracking on */
     unsigned readers;       /* that need the changes of other nodes */
-    uint64_t sure_until_us; /* then a leader's report is overdue (route/tracking_nodes.h) */
+    uint64_t sure_until_us; /* then a leader's report is overdue (route/nodes/tracking_nodes.h) */
 };
 
 struct front_group {
@@ -129,7 +129,7 @@ struct front {
     struct eval *eval;              /* owned by eval.c; NULL until first used */
     struct sweep *sweep;            /* owned by sweep.c */
     struct history_upkeep *history; /* owned by history_upkeep.c; NULL until a history exists */
-    struct backup *backups;         /* route/backup_images.h; NULL: none */
+    struct backup *backups;         /* route/backup/backup_images.h; NULL: none */
     struct reach *reach;            /* reach.h; NULL on a standalone node */
     const uint16_t *homes;          /* home by db; points into `node`, or `reach` in a cluster */
     const uint8_t *layers;          /* layer by db; points into `reach`. NULL: all in layer 0 */

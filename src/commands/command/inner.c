@@ -6,7 +6,7 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "call/handlers.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "command/access/audit.h"
 #include "command/access/permit.h"
 #include "command/atomic/multi.h"

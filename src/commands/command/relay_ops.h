@@ -18,7 +18,7 @@ struct session;
 struct tracking_nodes_ops;
 struct wait_transport;
 
-/* Replies, once the other nodes have done their part: route/script_nodes.h. */
+/* Replies, once the other nodes have done their part: route/nodes/script_nodes.h. */
 typedef void script_then(struct call *c, const uint8_t *known);
 /* Replies from the parts of all nodes, this node's first: admin/all_nodes.h. `missing` names a
  * connected member that gave none, or is NULL. */
@@ -32,7 +32,7 @@ struct relay_ops {
     void (*free)(struct front *f);
     void (*turn_end)(struct front *f);
     bool (*message)(struct front *f, uint64_t from, const struct raft_message *message);
-    /* To the subscribers of the other nodes: route/pubsub_nodes.h. */
+    /* To the subscribers of the other nodes: route/nodes/pubsub_nodes.h. */
     void (*publish)(struct front *f, uint8_t kind, struct slice channel, struct slice message);
     const char *(*pubsub_older)(struct front *f);
     void (*pubsub_numsub)(struct call *c, enum topic_kind kind);

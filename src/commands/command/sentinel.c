@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/logger.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_serving.h"
+#include "cluster/status/cluster_serving.h"
+#include "cluster/view/cluster_look.h"
 #include "command/pubsub/pubsub.h"
 #include "command/session_state.h"
 #include "node/timing.h"

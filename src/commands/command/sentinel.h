@@ -10,17 +10,18 @@
  * member has led for SENTINEL_STEADY_US. After a fault it announces nothing until the home has a
  * new leader, for SENTINEL_ELECTION_US at most. A client that asks meanwhile gets a serving member.
  *
- * A node that does not serve (cluster/cluster_serving.h) names no master, and clients ask the next.
- * Each node notifies only its own subscribers of a change, as a Sentinel does. */
+ * A node that does not serve (cluster/status/cluster_serving.h) names no master, and clients ask
+ * the next. Each node notifies only its own subscribers of a change, as a Sentinel does. */
 #pragma once
 
 #include "acl/rights.h"
 #include "call/call.h"
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 #define SENTINEL_HOST_BYTES  256
 #define SENTINEL_ELECTION_US 3000000
-#define SENTINEL_STEADY_US   15000000 /* outlasts a temporary handover (cluster/cluster_lead.c) */
+#define SENTINEL_STEADY_US \
+    15000000 /* outlasts a temporary handover (cluster/driver/cluster_lead.c) */
 
 struct sentinel_address {
     char host[SENTINEL_HOST_BYTES];

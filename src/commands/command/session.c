@@ -7,7 +7,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "call/db_number.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "command/abandoned.h"
 #include "command/access/permit.h"
 #include "command/atomic/multi.h"

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "acl/users.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/session_state.h"
 
 /* How far the shard's users and keyspaces can be trusted. May be called while the node is

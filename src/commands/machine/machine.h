@@ -13,7 +13,7 @@
  *                every db that is named below; MACHINE_TTLS: with its TTL, for what is written
  *                without a life of its own; MACHINE_HOMES: with its home (ring/slot.h)
  *   | u16 conditions, or u32 with MACHINE_LARGE | u32 commands
- *   | MACHINE_CALLER: u32 length | whose rights its scripts have (route/lane_request.h)
+ *   | MACHINE_CALLER: u32 length | whose rights its scripts have (route/lane/lane_request.h)
  *   | conditions x (u8 db | u64 0 or MACHINE_TOLD | u64 stamp | u32 length | key)
  *   | commands x (u8 db | u32 argc | argc x (u32 length | bytes))
  *
@@ -47,8 +47,8 @@
  * transaction's, which knows its result before it commits.
  *
  * Collections: replicas never run their handlers. Such commands have the flag MACHINE_LANE: the
- * leader runs them (route/lane.h) and logs what they wrote (machine_writes.h). An entry that has
- * one is refused (enum machine_way).
+ * leader runs them (route/lane/lane.h) and logs what they wrote (machine_writes.h). An entry that
+ * has one is refused (enum machine_way).
  *
  * Bytes that make no sense, or come from a version to come, have a result that says so. */
 #pragma once
@@ -75,12 +75,13 @@ enum machine_op {
     MACHINE_PUSH,
     MACHINE_RESOLVE,
     MACHINE_FORGET,
-    MACHINE_INDEX,     /* a read: how far the log is applied */
-    MACHINE_SCRIPT,    /* no entry: the leader runs a script (route/lane_request.h) */
-    MACHINE_BACKUP,    /* no entry: a step of BACKUP BEGIN at the leader (route/serve_backup.h) */
-    MACHINE_SESSIONS,  /* u64 ms: sessions end that were begun before it (requests.h); needs
-                        * WIRE_FEATURE_SESSIONS */
-    MACHINE_ROWS = 19, /* machine_writes.h; needs WIRE_FEATURE_TYPES, as do all that follow */
+    MACHINE_INDEX,  /* a read: how far the log is applied */
+    MACHINE_SCRIPT, /* no entry: the leader runs a script (route/lane/lane_request.h) */
+    MACHINE_BACKUP, /* no entry: a step of BACKUP BEGIN at the leader (route/backup/serve_backup.h)
+                     */
+    MACHINE_SESSIONS,       /* u64 ms: sessions end that were begun before it (requests.h); needs
+                             * WIRE_FEATURE_SESSIONS */
+    MACHINE_ROWS = 19,      /* machine_writes.h; needs WIRE_FEATURE_TYPES, as do all that follow */
     MACHINE_LOCK_MORE = 21, /* these two: machine_txn.h */
     MACHINE_NODES,
     MACHINE_PEEK,        /* a read (machine_peek.h), once all members know WIRE_FEATURE_RESHARD */
@@ -106,7 +107,8 @@ enum machine_flags {
     MACHINE_HOMES = 8,
     MACHINE_LANE = 16, /* of RUN and EXEC: no entry, a lane runs it; needs WIRE_FEATURE_LANE */
     MACHINE_CALLER = 32,
-    MACHINE_SPREAD = 64, /* with MACHINE_LANE: its keys are of any partitions (route/lane_txn.h) */
+    MACHINE_SPREAD =
+        64, /* with MACHINE_LANE: its keys are of any partitions (route/lane/lane_txn.h) */
     MACHINE_LARGE = 128, /* in an entry it needs WIRE_FEATURE_LARGE */
 };
 enum machine_scan_flags {

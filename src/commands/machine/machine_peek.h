@@ -1,4 +1,4 @@
-/* MACHINE_PEEK: a partition's part in an atomic read without locks (route/txn_peek.c).
+/* MACHINE_PEEK: a partition's part in an atomic read without locks (route/txn/txn_peek.c).
  *
  * The request has the bytes of a LOCK (machine_txn.h), but is a read, and waits for locked keys as
  * any read does. The result is

@@ -1,5 +1,5 @@
-/* A partition's part in spreading a home (route/reshard.h). The head of each request names one
- * keyspace with its next incarnation, J. No request here opens J. After the head:
+/* A partition's part in spreading a home (route/reshard/reshard.h). The head of each request names
+ * one keyspace with its next incarnation, J. No request here opens J. After the head:
  *
  *   FILL    u64 sequence | u64 time | u8 last | rows to the end: u8 enum fill_kind
  *           | varint expire_ms | varint length | key | varint length | value

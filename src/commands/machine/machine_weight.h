@@ -1,7 +1,7 @@
 /* Weighs a command at its group's leader, before it is proposed (call/weight.h). Commands and EXECs
  * have a weight, and so have the LOCKs of transactions, which answer with values. Other steps and a
  * lane's rows carry all that they write, and read only headers and tree nodes. A lane weighs the
- * strings that it patches itself (route/lane_patches.h). */
+ * strings that it patches itself (route/lane/lane_patches.h). */
 #pragma once
 
 #include "base/bytes.h"

@@ -3,7 +3,7 @@
 #include "base/codec.h"
 #include "base/planted.h"
 #include "base/splice.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "machine/machine_history.h"
 #include "machine/machine_private.h"
 

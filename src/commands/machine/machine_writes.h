@@ -1,6 +1,6 @@
-/* MACHINE_ROWS: a log command with the rows that a lane's batch (route/lane_batch.h) has written.
- * Replicas put its rows, and run no handler. After the head of machine.h, which names one database
- * and no commands:
+/* MACHINE_ROWS: a log command with the rows that a lane's batch (route/lane/lane_batch.h) has
+ * written. Replicas put its rows, and run no handler. After the head of machine.h, which names one
+ * database and no commands:
  *
  *   u32 length | rows, each:  u8 enum machine_write_flags | u32 length | key
  *                             | unless DELETES: [EXPIRES: u64 expire_ms] | u32 length | value

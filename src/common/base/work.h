@@ -22,7 +22,7 @@ struct work {
     struct work *next; /* the executor's */
 };
 
-/* Where a core submits its work; implemented in src/host and in the simulator. */
+/* Where a core submits its work; implemented in src/runtime/host and in the simulator. */
 struct work_queue {
     void (*submit)(struct work_queue *queue, struct work *work);
 };

@@ -1,4 +1,4 @@
-/* What the files of src/tls share. */
+/* What the files of src/common/tls share. */
 #pragma once
 
 #include <openssl/ssl.h>

@@ -335,12 +335,12 @@ static enum wire_refusal check_cluster_propose(const struct raft_message *m)
 
 static enum wire_refusal check_cluster_sizes(const struct raft_message *m)
 {
-    return FINE; /* cluster/cluster_sizes.c reads the body */
+    return FINE; /* cluster/driver/cluster_sizes.c reads the body */
 }
 
 static enum wire_refusal check_publish(const struct raft_message *m)
 {
-    return FINE; /* route/pubsub_nodes.c reads the body */
+    return FINE; /* route/nodes/pubsub_nodes.c reads the body */
 }
 
 static enum wire_refusal check_track_poll(const struct raft_message *m)
@@ -355,7 +355,7 @@ static enum wire_refusal check_track_change(const struct raft_message *m)
 
 static enum wire_refusal check_track_report(const struct raft_message *m)
 {
-    return FINE; /* route/tracking_nodes.c reads the partitions */
+    return FINE; /* route/nodes/tracking_nodes.c reads the partitions */
 }
 
 static enum wire_refusal check_script_ask(const struct raft_message *m)
@@ -375,7 +375,7 @@ static enum wire_refusal check_cluster_result(const struct raft_message *m)
     return sane ? FINE : WIRE_REFUSED_VALUE;
 }
 
-/* Records, dots and what is known are read by src/replica. */
+/* Records, dots and what is known are read by src/protocols/replica. */
 static enum wire_refusal check_owners(const struct raft_message *m, bool fine)
 {
     if (m->to == 0 || m->from == 0 || m->to == m->from)

@@ -60,7 +60,7 @@ enum repair_step {
     REPAIR_REFUSED = 6, /* they will not */
 };
 
-enum script_ask { /* route/script_nodes.h */
+enum script_ask { /* route/nodes/script_nodes.h */
                   SCRIPT_ASK_TEXT = 1,
                   SCRIPT_ASK_KNOWN = 2,
                   SCRIPT_ASK_LOAD = 3,

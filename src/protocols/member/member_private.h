@@ -1,4 +1,4 @@
-/* What the files of src/member share. Each part is one file:
+/* What the files of src/protocols/member share. Each part is one file:
  *
  *   member.c    create, step, the own events
  *   packet.c    what comes in: whom to believe, dispatch

@@ -2,8 +2,8 @@
  * actions; nothing else happens. Sections are of Diego Ongaro's dissertation, "Consensus: Bridging
  * Theory and Practice" (2014).
  *
- * The caller (src/group) owns the log on disk, the network, the clock and the state machine, and
- * owes this:
+ * The caller (src/replication/group) owns the log on disk, the network, the clock and the state
+ * machine, and owes this:
  * - Actions are carried out in order. Entries and state to persist are numbered (seq), and
  *   RAFT_PERSISTED says which are durable: synced, in groups with more than one voter. What a reply
  *   rests on is never sent before that: the core itself holds votes and results back.

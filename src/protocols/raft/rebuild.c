@@ -1,6 +1,6 @@
 /* The two steps by which a group goes on without a majority of its members. They are outside the
  * dissertation, and give up its guarantees for entries that only the lost members have.
- * cluster/cluster_rebuild.h has the protocol that makes them safe for all other entries.
+ * cluster/state/cluster_rebuild.h has the protocol that makes them safe for all other entries.
  *
  * RAFT_FENCE gives the replica a new id. No configuration names that id, so the replica does not
  * stand for election. No former member knows it, so their messages are dropped. The log therefore

@@ -5,7 +5,8 @@
  * returned their record. A replica later fetches the writes and deletes that it missed. It is IN
  * DOUBT while it may lack writes that it acknowledged, and SURE otherwise.
  *
- * The caller (src/group/quorum.c) owns rows, log, network and timers, and must ensure this:
+ * The caller (src/replication/group/quorum.c) owns rows, log, network and timers, and must ensure
+ * this:
  * - The data of put() and keep() is logged in call order. replica_written() reports that it is in
  *   the log, and replica_durable() that it is as durable as the fsync setting promises. Until then
  *   the core holds back everything that depends on it.

@@ -36,7 +36,7 @@ enum ring_stage {
         3,             /* quorum: writes to both, reads from the owners; who comes is streamed to */
     RING_READ_NEW = 4, /* quorum: writes to both, reads from the other */
     RING_CLEANUP = 5,  /* done, and no way back: `owners` is the new set, `other` the old */
-    /* strong, and no move: the majority is lost (cluster/cluster_rebuild.h). `owners` are the
+    /* strong, and no move: the majority is lost (cluster/state/cluster_rebuild.h). `owners` are the
      * survivors under new ids, `other` the same nodes in the same order under their former ids. */
     RING_REBUILD = 6,
 };

@@ -1,5 +1,6 @@
-/* One replica of a Raft group that replicates a partition: the Raft core (src/raft), its log inside
- * the node's commit log (group/group_log.h), and the partition's rows in the shard's engine.
+/* One replica of a Raft group that replicates a partition: the Raft core (src/protocols/raft), its
+ * log inside the node's commit log (group/group_log.h), and the partition's rows in the shard's
+ * engine.
  *
  * Invariants
  * - An entry is applied whole within one turn, when all rows that it touches are in memory: so no
@@ -204,7 +205,8 @@ int group_transfer(struct group *g, uint64_t to);
  * builds can't tell the two kinds apart: to or from them every transfer is pinned. */
 int group_transfer_pinned(struct group *g, uint64_t to);
 
-/* --- standing still, for images of several groups at one moment (route/serve_backup.h) --- */
+/* --- standing still, for images of several groups at one moment (route/backup/serve_backup.h) ---
+ */
 
 /* A leader that proposes nothing. What comes meanwhile waits for group_release(), or is refused
  * with ST_AGAIN where it is much; reads go on. Embedded in the caller's object. */

@@ -1,4 +1,4 @@
-/* What cluster/cluster_heal.h, and readers of rows, need of a shard's replicas. */
+/* What cluster/driver/cluster_heal.h, and readers of rows, need of a shard's replicas. */
 #pragma once
 
 #include "group/group.h"

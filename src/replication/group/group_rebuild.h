@@ -1,5 +1,5 @@
 /* A surviving replica's steps in the rebuild of a group that has lost its majority
- * (cluster/cluster_rebuild.h, raft/rebuild.c). The replica must be running. */
+ * (cluster/state/cluster_rebuild.h, raft/rebuild.c). The replica must be running. */
 #pragma once
 
 #include "group/group.h"

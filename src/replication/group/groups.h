@@ -34,7 +34,7 @@ struct groups_cluster {
     const char *(*name)(const struct shard *s, uint64_t node); /* NULL: no member */
     /* No keyspace or incarnation that was heard of is above this one. */
     uint32_t (*spaces)(const struct shard *s);
-    /* cluster/cluster_flushes.h, for a partition's place */
+    /* cluster/state/cluster_flushes.h, for a partition's place */
     uint32_t (*flushed)(const struct shard *s, uint32_t place, uint64_t stamp);
     uint32_t (*outlived)(const struct shard *s, uint32_t place, uint32_t incarnation,
                          uint64_t *ret_stamp);

@@ -1,8 +1,8 @@
 /* After a start the replicas reapply their unflushed entries. There can be millions, which takes
  * some seconds. Their logs are complete, so Raft would let them lead at once. But a leader serves
  * no request until it has applied all entries committed before its term. So the node declines
- * leaderships until then (node->applying, gossiped by cluster/cluster_gossip.c). It may still win
- * elections that no other node could win. */
+ * leaderships until then (node->applying, gossiped by cluster/driver/cluster_gossip.c). It may
+ * still win elections that no other node could win. */
 #include <stdlib.h>
 
 #include "base/mem.h"

@@ -1,5 +1,5 @@
-/* The replicas of quorum keyspaces on one shard. This module connects src/replica to the shard's
- * table, commit log, network frames and clock.
+/* The replicas of quorum keyspaces on one shard. This module connects src/protocols/replica to the
+ * shard's table, commit log, network frames and clock.
  *
  * The replicas belong to the shard's groups (group/groups.h), which pass them messages and turns. A
  * place (ring/slot.h) has a Raft group, a quorum replica, or neither. groups_turn() logs a turn's

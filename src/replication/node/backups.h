@@ -1,6 +1,6 @@
 /* The last reports of `torc backup` (BACKUP REPORT), for metrics, status and alerts. Their only
  * other effect is that an unfinished restore of all keys blocks new backups. A standalone node
- * keeps them here, a cluster in its log (cluster/cluster_backups.h). */
+ * keeps them here, a cluster in its log (cluster/view/cluster_backups.h). */
 #pragma once
 
 #include <stdint.h>

@@ -5,7 +5,7 @@
  *
  *   user                       waits while                         see
  *   a long request or reply    the budget is full                  command/session_budget.h
- *   a leader's long result     served results fill a quarter       route/serve_room.c
+ *   a leader's long result     served results fill a quarter       route/serve/serve_room.c
  *   any command on keys        loaded rows fill a quarter          both
  *
  * Served results and loaded rows drain without any client, and one session may always overdraw.

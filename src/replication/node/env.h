@@ -1,4 +1,4 @@
-/* env: all that a shard may know of the world. Implemented by src/run for real and by the
+/* env: all that a shard may know of the world. Implemented by src/runtime/run for real and by the
  * simulator.
  *
  * Cores see no socket, clock, thread or random device but through here. Functions that can't fail

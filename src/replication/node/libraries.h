@@ -1,5 +1,5 @@
 /* A set of function libraries (FUNCTION LOAD), as bytes. A standalone node keeps one beside its
- * keyspace map (node_libraries.h), and a cluster in its state (cluster/cluster_libraries.h).
+ * keyspace map (node_libraries.h), and a cluster in its state (cluster/state/cluster_libraries.h).
  *
  *   set:       n x library, ascending by name; the empty set has no bytes
  *   library:   bytes name | SHA-1 of the code in hex | bytes code | bytes (n x function)

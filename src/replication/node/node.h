@@ -109,7 +109,7 @@ struct node_part {
     /* Of its shard alone (command/upkeep/history_upkeep.c): no `expired` event is due before that
      * time, as found in that term of the group. */
     uint64_t due_ms, due_term;
-    struct node_heal {                                        /* cluster/cluster_heal.c */
+    struct node_heal {                                        /* cluster/driver/cluster_heal.c */
         uint64_t asked_us, sound_us, sound_node, sound_epoch; /* the other owners' last messages */
         struct node_said {
             uint64_t node, damaged_us, unfit_us;
@@ -117,7 +117,7 @@ struct node_part {
         uint64_t step_us, lead_us, leave_us; /* of its shard alone, as is: */
         bool damaged;
     } heal;
-    struct node_recovery {        /* cluster/cluster_recovery.c; of its shard alone */
+    struct node_recovery {        /* cluster/driver/cluster_recovery.c; of its shard alone */
         uint64_t applied, stalls; /* at the last report; reports since a write was applied */
         uint64_t healed_ms;       /* when damaged rows were last dropped; wall time */
     } recovery;
@@ -178,7 +178,7 @@ struct node_hooks {
     /* Keeps the users over a restart, unless it has kept a later version. Blocks for a disk: for
      * background threads. NULL: nothing is kept. */
     int (*users_store)(void *ctx, uint64_t version, struct slice users);
-    /* The same for one text of cluster/cluster_backups.h; the last call wins. */
+    /* The same for one text of cluster/view/cluster_backups.h; the last call wins. */
     int (*backups_store)(void *ctx, const char *name, struct slice text);
     /* These are in force now, for threads that are no shards. On the first shard's. NULL: nobody
      * asks. */
@@ -249,7 +249,7 @@ struct node {
     uint64_t damaged_files, damaged_file;
     struct tier_damage *damage; /* the cold tier's; may be NULL */
     /* The keyspace whose transactions wait for one another in a lane here, and until when that is
-     * told to the other members (route/lane_advice.h). Relaxed atomics. */
+     * told to the other members (route/lane/lane_advice.h). Relaxed atomics. */
     uint64_t spread_keyspace, spread_until_us;
     /* Until then it takes no leaderships (monotonic; relaxed atomic): it has given away all. */
     uint64_t yields_us;
@@ -276,15 +276,15 @@ struct node {
     uint64_t stamp_wanted;
     /* The furthest of the shards' clocks (now_ms), about: see node_clock_ms(). */
     uint64_t clock_ms;
-    uint64_t
-        keyspaces_stored_version; /* what the cold tier has; under the truncation lock of src/run */
+    uint64_t keyspaces_stored_version; /* what the cold tier has; under the truncation lock of
+                                          src/runtime/run */
     /* Images of backups hold rows of keyspaces that may be dropped meanwhile: above 0 the cold
      * tier's compaction keeps those. Atomic. */
     uint64_t dropped_stay;
     struct node_hooks hooks;
     struct shard *shard[NODE_SHARDS_MAX];
     struct groups *groups[NODE_SHARDS_MAX]; /* set by groups_create(); NULL: none */
-    struct cluster *cluster;                /* cluster/cluster.h; NULL: none */
+    struct cluster *cluster;                /* cluster/driver/cluster.h; NULL: none */
     /* Where the leader of each group was last seen, a node's id; relaxed atomics, a hint. As many
      * as places; 0: not known. */
     uint64_t *leader_hints;

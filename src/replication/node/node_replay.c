@@ -44,9 +44,9 @@ static int replay_meta(struct node *node, struct slice payload)
 }
 
 /* A node without a replica of the cluster log keeps a local row in that partition
- * (cluster/cluster_machine.c). When it gets a replica, the row is dropped and indexes restart, so
- * the indexes of plain writes become meaningless. Therefore the last plain write is held back until
- * the replay ends, and is discarded if a replica's record follows. */
+ * (cluster/driver/cluster_machine.c). When it gets a replica, the row is dropped and indexes
+ * restart, so the indexes of plain writes become meaningless. Therefore the last plain write is
+ * held back until the replay ends, and is discarded if a replica's record follows. */
 static int replay_plain(struct node *node, const struct record_op *op)
 {
     buffer_clear(&node->plain_row);

@@ -1,4 +1,4 @@
-/* The limits and the progress of a node that spreads a home (route/reshard.h). */
+/* The limits and the progress of a node that spreads a home (route/reshard/reshard.h). */
 #pragma once
 
 #include <stdint.h>

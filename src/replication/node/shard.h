@@ -82,7 +82,7 @@ struct shard {
     struct prng prng;
     struct log_batch batch;
     struct shard_written *written; /* NULL: nobody */
-    struct cluster_view *view;     /* cluster/cluster_view.h; NULL: stands alone */
+    struct cluster_view *view;     /* cluster/view/cluster_view.h; NULL: stands alone */
     /* What the views up to here call dropped is of no use to this shard any more, not after a start
      * either (route/retire.h). Atomic. */
     uint64_t retired_epoch;

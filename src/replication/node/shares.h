@@ -5,7 +5,8 @@
  * the control group's limit. Where the memory is unknown, as in simulations, the fixed size
  * applies.
  *
- * The cache yields what is in use (run/shard_memory.h). Any thread may call these functions. */
+ * The cache yields what is in use (run/shard/shard_memory.h). Any thread may call these functions.
+ */
 #pragma once
 
 #include <stdbool.h>

@@ -17,9 +17,9 @@
  * log accepted, so that no replica of a Raft group comes back that forgot what it promised.
  * Doubtful: a start that would accept a loss has begun and not told whether there was one.
  * "anew" is text: `cluster=HEX node=HEX replicas=NUMBER done=0|1`, of the cluster that this node
- * founded with what it had of a former one (cluster/cluster.h). It counts while the identity names
- * that cluster, and is written before it does. Not done: each start goes on, whatever the settings
- * say. */
+ * founded with what it had of a former one (cluster/driver/cluster.h). It counts while the identity
+ * names that cluster, and is written before it does. Not done: each start goes on, whatever the
+ * settings say. */
 #pragma once
 
 #include <stdbool.h>

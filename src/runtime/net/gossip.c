@@ -13,7 +13,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_name.h"
+#include "cluster/state/cluster_name.h"
 #include "member/member.h"
 #include "net/os.h"
 

@@ -1,11 +1,11 @@
-/* Who is there, for real: the member core (src/member) on the peers' thread, with its datagrams,
- * streams and timers. What it sees goes to a handler, as a picture of all members: soon after a
- * change, and once a second.
+/* Who is there, for real: the member core (src/protocols/member) on the peers' thread, with its
+ * datagrams, streams and timers. What it sees goes to a handler, as a picture of all members: soon
+ * after a change, and once a second.
  *
  * Addresses are texts, "10.0.0.3:7401", numbers only: names are looked up before (net/seeker.h). */
 #pragma once
 
-#include "cluster/cluster.h"
+#include "cluster/driver/cluster.h"
 #include "member/member.h"
 #include "net/peers.h"
 

@@ -21,7 +21,7 @@
  * Without a secret only loopback addresses are listened on and dialed. */
 #pragma once
 
-#include "cluster/cluster_name.h"
+#include "cluster/state/cluster_name.h"
 #include "net/peer_address.h"
 #include "net/peer_link.h"
 #include "node/busy.h"

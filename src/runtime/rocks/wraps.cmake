@@ -18,7 +18,7 @@ function(rocksdb_wrap caller)
       return()
     endif()
   endforeach()
-  message(FATAL_ERROR "This RocksDB is not supported: see src/rocks/rocks_bugs.md. "
+  message(FATAL_ERROR "This RocksDB is not supported: see src/runtime/rocks/rocks_bugs.md. "
     "In ${ROCKSDB_STATIC}, ${caller} has no call that can be wrapped to ${ARGN}")
 endfunction()
 
@@ -47,4 +47,4 @@ endif()
 if(wrapped MATCHES BlockType)
   list(APPEND signature VERIFY_TAKES_BLOCK_TYPE)
 endif()
-set_property(SOURCE src/rocks/rocks_heal.cc PROPERTY COMPILE_DEFINITIONS ${signature})
+set_property(SOURCE src/runtime/rocks/rocks_heal.cc PROPERTY COMPILE_DEFINITIONS ${signature})

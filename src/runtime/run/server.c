@@ -34,12 +34,12 @@
 #include "rocks/tier_rocks.h"
 #include "route/field_expiry.h"
 #include "run/audit_log.h"
-#include "run/figures_board.h"
-#include "run/server_advertise.h"
-#include "run/server_http.h"
+#include "run/cluster/server_advertise.h"
+#include "run/http/figures_board.h"
+#include "run/http/server_http.h"
+#include "run/http/server_ready.h"
 #include "run/server_memory.h"
 #include "run/server_private.h"
-#include "run/server_ready.h"
 #include "run/server_tls.h"
 
 #define PURGE_LAG_MS 600000

@@ -1,9 +1,9 @@
 /* Persists the reports of `torc backup` on a standalone node. They are stored in the cold tier,
- * with the names and format of cluster/cluster_backups.h. */
+ * with the names and format of cluster/view/cluster_backups.h. */
 #include <stdio.h>
 
 #include "base/status.h"
-#include "cluster/cluster_backups.h"
+#include "cluster/view/cluster_backups.h"
 #include "run/server_private.h"
 
 int server_backups_load(struct server *server, char error[CONFIG_ERROR_BYTES])

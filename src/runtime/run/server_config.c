@@ -5,7 +5,7 @@
 
 #include "base/logger.h"
 #include "base/status.h"
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 #include "host/disk_posix.h"
 #include "net/peers.h"
 #include "node/shard.h"

@@ -1,5 +1,6 @@
 /* maxmemory and maxmemory-policy, at the start and after CONFIG SET. With persistence they size
- * tables and caches (node/config_sizes.c); without, they limit the keys (run/shard_memory.h). */
+ * tables and caches (node/config_sizes.c); without, they limit the keys (run/shard/shard_memory.h).
+ */
 #pragma once
 
 #include <stddef.h>

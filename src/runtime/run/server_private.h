@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 
-#include "cluster/cluster_founding.h"
+#include "cluster/state/cluster_founding.h"
 #include "host/committer.h"
 #include "host/datadir.h"
 #include "host/defaults.h"
@@ -14,10 +14,10 @@
 #include "net/listener.h"
 #include "node/config.h"
 #include "node/node.h"
-#include "run/peer_list.h"
-#include "run/server_cluster.h"
+#include "run/cluster/peer_list.h"
+#include "run/cluster/server_cluster.h"
 #include "run/server_room.h"
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 
 /* EX_CONFIG of sysexits.h: started again as it is, it would end again. */
 #define EXIT_UNFIT 78
@@ -42,11 +42,11 @@ struct server {
     struct server_watch *watch; /* NULL: memory only, or not yet serving */
     struct peer_list peer_list;
     struct server_cluster *cluster; /* NULL: memory only; atomic for the cold tier's threads */
-    struct http *http;              /* run/server_http.h; NULL: http-address is empty */
+    struct http *http;              /* run/http/server_http.h; NULL: http-address is empty */
     struct http_login *logins;      /* with it, as is: */
     struct figures_board *figures;
     struct server_advertise *advertise; /* NULL: advertise-host is not set, or not needed */
-    atomic_bool ready;                  /* run/server_ready.h */
+    atomic_bool ready;                  /* run/http/server_ready.h */
     /* server_cluster_purge_ms() at the last tick: compactions outlive the shards' threads. */
     _Atomic uint64_t purge_ms;
     bool durable, is_backup;

@@ -8,7 +8,7 @@
 
 #include "host/log_file.h"
 #include "host/machine.h"
-#include "run/server_cluster.h"
+#include "run/cluster/server_cluster.h"
 #include "run/server_private.h"
 
 /* Of a line "name:  123 kB" in /proc/self/status. */

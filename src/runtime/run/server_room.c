@@ -274,7 +274,7 @@ static void look_shared(struct server *server, uint64_t now_ms)
 
 /* A compaction gives back what it read once it is done. Before that nothing is known of the room,
  * and the log may lack what deletes need. In a cluster leaders go on writing meanwhile (item_room()
- * in route/serve.c), into the room that is kept. */
+ * in route/serve/serve.c), into the room that is kept. */
 static unsigned looks_waited(const struct server *server)
 {
     bool alone = datadir_cluster(&server->dir) == 0;

@@ -2,8 +2,8 @@
  * because they are blocked. The probe writes the first bytes of torc.lock, whose content is unused.
  *
  * While a shard's thread is blocked, the watchdog answers new clients in its place
- * (run/stand_in.h). It accepts from that thread's listening sockets. The other shards also pass it
- * their new clients, because most commands need all shards. */
+ * (run/shard/stand_in.h). It accepts from that thread's listening sockets. The other shards also
+ * pass it their new clients, because most commands need all shards. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -23,7 +23,7 @@
 #include "net/os.h"
 #include "net/thread.h"
 #include "run/server_private.h"
-#include "run/stand_in.h"
+#include "run/shard/stand_in.h"
 
 #define STILL_MS       800 /* a shard's thread is stalled after this long without a turn */
 #define DISK_SLOW_MS   500 /* a stall is blamed on the disk if a probe has waited this long */

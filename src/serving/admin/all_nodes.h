@@ -1,9 +1,10 @@
 /* For commands on clients and subscribers that cover all nodes with `redis-mode standalone`, and
  * for TOP, which always does.
  *
- * The handler runs on each node, on the others without a session (route/census.h). Each run ends
- * with an error or a "part": bytes that stay readable when parts are concatenated. The client's
- * node makes the reply from all parts. EXEC and scripts can't wait, and see only their own node. */
+ * The handler runs on each node, on the others without a session (route/nodes/census.h). Each run
+ * ends with an error or a "part": bytes that stay readable when parts are concatenated. The
+ * client's node makes the reply from all parts. EXEC and scripts can't wait, and see only their own
+ * node. */
 #pragma once
 
 #include "command/front_state.h"

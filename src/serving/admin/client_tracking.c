@@ -5,7 +5,7 @@
 #include "acl/user.h"
 #include "base/mem.h"
 #include "call/handlers.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/admin.h"
 #include "command/admit.h"
 #include "command/tracking/tracker.h"

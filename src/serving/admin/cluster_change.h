@@ -1,7 +1,7 @@
 /* Changes of the cluster: a command to the cluster log, and its answer to the client. */
 #pragma once
 
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 #include "command/cluster_call.h"
 
 /* Proposes; the call ends when the log has answered and this shard sees what was decided: then runs

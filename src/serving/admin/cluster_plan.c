@@ -2,7 +2,7 @@
  *
  * The change is made on a copy of the cluster's state by the command that would be proposed, so
  * what would be refused is refused here, in the same words; then the moves are planned on it. Bytes
- * are what those who lead the partitions said of their size (cluster/cluster_sizes.c).
+ * are what those who lead the partitions said of their size (cluster/driver/cluster_sizes.c).
  *
  * A plan needs no majority of the cluster log: it is made from what this node knows. `obstacle`,
  * its last field, says why the change could not be made at present. */
@@ -12,8 +12,8 @@
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "call/handlers.h"
-#include "cluster/cluster_next.h"
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_next.h"
+#include "cluster/state/cluster_setting.h"
 #include "node/node.h"
 #include "ring/plan.h"
 

@@ -1,5 +1,5 @@
 /* CLUSTER REBUILD [node ...] [FORCE]: partitions that have no majority without these nodes continue
- * with their surviving replicas, and the nodes are removed (cluster/cluster_rebuild.h).
+ * with their surviving replicas, and the nodes are removed (cluster/state/cluster_rebuild.h).
  *
  * Without FORCE it only lists what would be rebuilt and what may be lost; the nodes default to the
  * unreachable ones. FORCE needs the names, and is refused while any of these nodes may be alive. */
@@ -8,7 +8,7 @@
 #include "admin/cluster_change.h"
 #include "base/plural.h"
 #include "call/handlers.h"
-#include "cluster/cluster_outlook.h"
+#include "cluster/status/cluster_outlook.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 

@@ -12,7 +12,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "call/handlers.h"
-#include "cluster/cluster_isolated.h"
+#include "cluster/status/cluster_isolated.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"

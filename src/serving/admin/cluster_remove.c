@@ -12,7 +12,7 @@
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "call/handlers.h"
-#include "cluster/cluster_outlook.h"
+#include "cluster/status/cluster_outlook.h"
 #include "command/pending.h"
 #include "node/timing.h"
 #include "ring/slot.h"

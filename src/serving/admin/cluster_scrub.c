@@ -1,8 +1,8 @@
 /* CLUSTER SCRUB: has replicas' rows compared now, and shows what came of it lately. The work is
  * that of leaders (group/group_scrub.h) and of first owners (replica/replica_scrub.h), who hear of
- * it from this node (cluster/cluster_sizes.c). */
+ * it from this node (cluster/driver/cluster_sizes.c). */
 #include "call/handlers.h"
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 #include "command/cluster_call.h"
 #include "node/metrics.h"
 

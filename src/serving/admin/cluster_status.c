@@ -2,7 +2,7 @@
  * other pages of the client draw what these reply. */
 #include "base/mem.h"
 #include "call/handlers.h"
-#include "cluster/cluster_report.h"
+#include "cluster/status/cluster_report.h"
 #include "command/cluster_call.h"
 #include "command/front_state.h"
 #include "command/stats/limit_errors.h"

@@ -6,20 +6,21 @@
  *      alters nothing ends here too, unless steps 3 and 4 of the last change may be under way.
  *   2. The cluster log switches WIRE_FEATURE_FUNCTIONS on, and applies the change.
  *   3. The new state is sent to all members.
- *   4. If one does not confirm it, the reply waits for its lease (route/libraries_lease.h). */
+ *   4. If one does not confirm it, the reply waits for its lease (route/nodes/libraries_lease.h).
+ */
 #include <stdlib.h>
 
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "call/handlers.h"
-#include "cluster/cluster_libraries.h"
-#include "cluster/cluster_spread.h"
+#include "cluster/driver/cluster_spread.h"
+#include "cluster/state/cluster_libraries.h"
 #include "command/admin.h"
 #include "command/atomic/functions.h"
 #include "command/pending.h"
 #include "node/node_libraries.h"
 #include "node/timing.h"
-#include "route/libraries_lease.h"
+#include "route/nodes/libraries_lease.h"
 #include "wire/version.h"
 
 /* With a margin for clocks of different speed, and for views on their way to shards. */

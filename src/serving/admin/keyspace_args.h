@@ -3,7 +3,7 @@
 #pragma once
 
 #include "call/call.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 
 #define QUORUM_HISTORY_TEXT "NEEDSTRONG HISTORY is for strong keyspaces, not for MODE quorum"
 #define QUORUM_ATOMIC_TEXT  "NEEDSTRONG ATOMIC is for strong keyspaces, not for MODE quorum"

@@ -4,8 +4,8 @@
 #include "admin/keyspace_args.h"
 #include "base/number.h"
 #include "call/handlers.h"
-#include "cluster/cluster_reshard.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/state/cluster_reshard.h"
+#include "cluster/status/cluster_usage.h"
 #include "node/config.h"
 #include "wire/version.h"
 

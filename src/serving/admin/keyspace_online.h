@@ -1,5 +1,6 @@
 /* KEYSPACE ALTER name PARTITIONS <ALL | 1> ONLINE, for a strong keyspace of a cluster: starts or
- * cancels the spreading of its home (route/reshard.h). The reply does not wait for the copy. */
+ * cancels the spreading of its home (route/reshard/reshard.h). The reply does not wait for the
+ * copy. */
 #pragma once
 
 struct call;

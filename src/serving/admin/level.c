@@ -2,7 +2,7 @@
  * QUORUM. In other keyspaces and on a standalone node it is accepted without effect, so programs
  * can always send it. AT sets the level for one command (command/dispatch.c). */
 #include "call/handlers.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "command/session_state.h"
 
 void cmd_consistency(struct call *c)

@@ -11,7 +11,7 @@
 #include "command/session_state.h"
 #include "node/shares.h"
 #include "node/timing.h"
-#include "route/census.h"
+#include "route/nodes/census.h"
 #include "route/reach.h"
 
 #define NAMES_A_LOOK 64 /* names processed between two clock reads */

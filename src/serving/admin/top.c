@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "call/handlers.h"
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/stats/slowlog.h"

@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "call/handlers.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"
 #include "command/session_state.h"

@@ -20,7 +20,7 @@
 
 #include "acl/rights.h"
 #include "base/mem.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/access/auth.h"
 #include "command/access/permit.h"
 #include "command/unconfirmed.h"

@@ -3,8 +3,8 @@
 
 #include "base/mem.h"
 #include "call/db_number.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_look.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_look.h"
 #include "grpc/private.h"
 
 #define TERM      1 /* no client depends on it, and a revision is not tied to a term */

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "call/db_number.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "grpc/lock.h"
 #include "grpc/private.h"
 #include "grpc/tail.h"

@@ -17,7 +17,7 @@
  *      the flush also deletes what a cut-off node writes in the 41 s after it.
  *   3. A record whose SET or DEL has a later stamp moves to the new incarnation with its dots and
  *      stamps. It is merged there like any late record (replica/replica_flushed.c). An old
- *      incarnation's number identifies its keyspace (cluster/cluster_flushes.h).
+ *      incarnation's number identifies its keyspace (cluster/state/cluster_flushes.h).
  *
  * A replica that learns of the flush before its stamp can't hold later records, so it drops its
  * rows unread. A replica scans them only if it learns of the flush after the stamp, and has written
@@ -45,8 +45,9 @@
  * proposes a flush for each of the others in turn, and then closes them together.
  *
  * KEYSPACE ALTER ... PARTITIONS is a flush whose new incarnation has another home. A command for
- * the closed incarnation went to the wrong partition then, and is rerouted (route/reroute.h). To
- * spare later commands that delay, the reply also waits until the other members know of the change.
+ * the closed incarnation went to the wrong partition then, and is rerouted
+ * (route/reshard/reroute.h). To spare later commands that delay, the reply also waits until the
+ * other members know of the change.
  *
  * KEYSPACE ... HISTORY takes the same steps, and sends MACHINE_HISTORY to the groups.
  *
@@ -60,10 +61,10 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "call/handlers.h"
-#include "cluster/cluster.h"
-#include "cluster/cluster_flushes.h"
-#include "cluster/cluster_setting.h"
-#include "cluster/cluster_spread.h"
+#include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_spread.h"
+#include "cluster/state/cluster_flushes.h"
+#include "cluster/state/cluster_setting.h"
 #include "command/access/flush_log.h"
 #include "command/access/permit.h"
 #include "command/pending.h"

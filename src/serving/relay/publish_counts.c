@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "command/gather.h"
 #include "command/pubsub/pubsub.h"
-#include "route/census.h"
+#include "route/nodes/census.h"
 
 #define ITEMS_BYTES_MAX (64u << 10) /* then the question is sent */
 

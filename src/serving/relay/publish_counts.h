@@ -1,8 +1,9 @@
 /* With `redis-mode standalone`, the reply to PUBLISH counts the receivers on all nodes.
  *
- * The message travels as ever (route/pubsub_nodes.h); only the reply waits. A session's consecutive
- * PUBLISH commands are gathered (command/gather.h), and share one question (route/census.h). That
- * leaves ahead of their messages, so a subscriber that quits on receiving one is still counted.
+ * The message travels as ever (route/nodes/pubsub_nodes.h); only the reply waits. A session's
+ * consecutive PUBLISH commands are gathered (command/gather.h), and share one question
+ * (route/nodes/census.h). That leaves ahead of their messages, so a subscriber that quits on
+ * receiving one is still counted.
  *
  * Not guaranteed: that a client which subscribes or quits between the arrivals of the question and
  * the message is counted rightly. */

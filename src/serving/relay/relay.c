@@ -35,12 +35,12 @@
 #include "relay/scatter_partitions.h"
 #include "relay/wait_leaders.h"
 #include "ring/slot.h"
-#include "route/census.h"
-#include "route/pubsub_backlog.h"
-#include "route/pubsub_nodes.h"
+#include "route/nodes/census.h"
+#include "route/nodes/pubsub_backlog.h"
+#include "route/nodes/pubsub_nodes.h"
+#include "route/nodes/script_nodes.h"
+#include "route/nodes/tracking_nodes.h"
 #include "route/rpc.h"
-#include "route/script_nodes.h"
-#include "route/tracking_nodes.h"
 #include "wire/version.h"
 
 /* Gathered at most, before it is sent. */

@@ -1,5 +1,6 @@
 /* Admits FCALL and FUNCTION at the client's node of a cluster. They wait until the shard knows that
- * its libraries are current (route/libraries_lease.h). After that FCALL is routed as any script. */
+ * its libraries are current (route/nodes/libraries_lease.h). After that FCALL is routed as any
+ * script. */
 #include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
 #include "node/node_libraries.h"

@@ -1,5 +1,5 @@
 /* Decides, at the client's node, which collection commands go to their partition's lane
- * (route/lane.h). Reads do not: the leader runs them on its rows. For scripts see
+ * (route/lane/lane.h). Reads do not: the leader runs them on its rows. For scripts see
  * relay_script.c. */
 #include "base/planted.h"
 #include "command/atomic/multi.h"

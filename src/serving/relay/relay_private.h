@@ -21,7 +21,7 @@
 #include "command/session_state.h"
 #include "route/reach.h"
 #include "route/route.h"
-#include "route/txn.h"
+#include "route/txn/txn.h"
 
 #define RELAY_CLOCKSKEW_TEXT                                                                      \
     "CLOCKSKEW this node's clock is further from the others' than max-clock-skew: it accepts no " \
@@ -57,8 +57,9 @@ struct relay {
     struct gather gather;  /* a command's item there is its answer */
     struct list_node link; /* reach.spare_relays */
     struct route *route;
-    struct route *recall;    /* the questions that `route` waits for (route/recall.h), or NULL */
-    struct txn *txn;         /* NULL: there is none */
+    struct route
+        *recall;     /* the questions that `route` waits for (route/reshard/recall.h), or NULL */
+    struct txn *txn; /* NULL: there is none */
     struct relay_txns *txns; /* NULL, or all its commands: relay_txns.h */
     unsigned scripts;        /* among the route's items; then all are of one partition */
     uint32_t flags;          /* of all its commands on data together */

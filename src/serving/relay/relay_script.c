@@ -1,6 +1,6 @@
-/* Routes scripts at the client's node. Most go to the lane of their keys' partition (route/lane.h),
- * together with the connection's adjacent requests. The others run as transactions, here
- * (route/txn.h) or in the keyspace's lane (relay_spread.c).
+/* Routes scripts at the client's node. Most go to the lane of their keys' partition
+ * (route/lane/lane.h), together with the connection's adjacent requests. The others run as
+ * transactions, here (route/txn/txn.h) or in the keyspace's lane (relay_spread.c).
  *
  * A script may use any key. So other requests are sent with it only if they are for its partition,
  * where the lane keeps their order. It never overlaps with the connection's other requests.
@@ -15,8 +15,8 @@
 #include "command/dispatch.h"
 #include "command/tracking/tracker.h"
 #include "relay/relay_private.h"
-#include "route/lane_request.h"
-#include "route/script_nodes.h"
+#include "route/lane/lane_request.h"
+#include "route/nodes/script_nodes.h"
 #include "route/types_switch.h"
 #include "wire/version.h"
 

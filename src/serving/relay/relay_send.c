@@ -6,8 +6,8 @@
 #include "node/timing.h"
 #include "relay/relay_private.h"
 #include "relay/relay_txns.h"
-#include "route/recall.h"
-#include "route/reroute.h"
+#include "route/reshard/recall.h"
+#include "route/reshard/reroute.h"
 
 /* The request's keys are no longer in the partitions that were noted for the session's token. */
 static void touch_new_layout(struct session *s, struct slice request)

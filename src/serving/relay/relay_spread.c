@@ -1,14 +1,14 @@
 /* Routes contended transactions at the client's node.
  *
  * A transaction that hits another one's lock does not wait. It goes to its keyspace's lane
- * (route/lane_txn.h), where many requests share one transaction. So do its connection's next
+ * (route/lane/lane_txn.h), where many requests share one transaction. So do its connection's next
  * transactions, for CONTENDED_US. Pipelined scripts go there too, since each would otherwise wait
  * for the previous one. A transaction stays here if it is numbered or audited, uses several
  * databases, or declares no key. */
 #include "command/atomic/multi.h"
 #include "relay/relay_private.h"
-#include "route/lane_request.h"
-#include "route/lane_txn.h"
+#include "route/lane/lane_request.h"
+#include "route/lane/lane_txn.h"
 
 #define CONTENDED_US         10000000
 #define CROWD_TXNS           4

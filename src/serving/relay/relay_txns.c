@@ -7,9 +7,9 @@
 #include "call/history.h"
 #include "command/abandoned.h"
 #include "node/timing.h"
-#include "route/lane_txn.h"
-#include "route/reroute.h"
-#include "route/txn_overlay.h"
+#include "route/lane/lane_txn.h"
+#include "route/reshard/reroute.h"
+#include "route/txn/txn_overlay.h"
 
 /* Of all commands that are gathered together. */
 #define KEYS_MAX           1024

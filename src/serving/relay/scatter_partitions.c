@@ -145,11 +145,12 @@ static void add_scan(struct route *r, const struct call *c, const struct call_sc
         .strings_only = ask->strings_only,
         .lost = ask->lost,
         .limit_rows = ask->limit_rows,
-        .limit_bytes = (ask->limit_bytes & ~UINT64_C(1)) | strict, /* see route/serve_scan.c */
+        .limit_bytes =
+            (ask->limit_bytes & ~UINT64_C(1)) | strict, /* see route/serve/serve_scan.c */
         .has_cursor = ask->has_cursor,
         .cursor = ask->cursor,
     };
-    uint8_t dead_max[4]; /* see dead_max_of() in route/serve_scan.c */
+    uint8_t dead_max[4]; /* see dead_max_of() in route/serve/serve_scan.c */
     bytes_put_u32(dead_max, ask->dead_max);
     if (ask->dead_max != 0 && !ask->has_end)
         scan.end = slice_make(dead_max, sizeof(dead_max));

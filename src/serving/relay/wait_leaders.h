@@ -1,5 +1,5 @@
 /* Waits of blocked clients in a cluster. Each is a long poll of its partition's leader, sent as a
- * read in its own route (route/serve_wait.h).
+ * read in its own route (route/serve/serve_wait.h).
  *
  * The leader answers within WAIT_LEADERS_US, and the client's shard then sends the wait again. That
  * bounds the delay from a lost message or a cut-off leader. It also bounds how long a wait outlives

@@ -12,7 +12,7 @@
 #include "command/atomic/watch.h"
 #include "machine/machine_item.h"
 #include "relay/relay_private.h"
-#include "route/txn_overlay.h"
+#include "route/txn/txn_overlay.h"
 
 /* Whether the command answers that where none of its keys is, and leaves none there. */
 static bool says_nothing(const struct session *s, struct slice command, struct slice answer)

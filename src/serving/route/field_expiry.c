@@ -14,7 +14,7 @@
 #include "command/tracking/tracking.h"
 #include "group/groups.h"
 #include "route/reach.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 #include "store/cold_keys.h"
 
 #define JOBS         8 /* spaces served concurrently, since in a cluster each waits for commits */

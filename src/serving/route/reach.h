@@ -15,13 +15,13 @@
 #include <stdint.h>
 
 #include "base/map.h"
-#include "cluster/cluster_numbers.h"
-#include "cluster/cluster_view.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/view/cluster_view.h"
 #include "command/front_state.h"
 #include "command/sentinel.h"
 #include "machine/machine.h"
-#include "route/lane_advice.h"
-#include "route/libraries_lease.h"
+#include "route/lane/lane_advice.h"
+#include "route/nodes/libraries_lease.h"
 #include "route/reach_confirm.h"
 
 #define REACH_TICK_US      10000

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
-#include "cluster/cluster_flushes.h"
+#include "cluster/state/cluster_flushes.h"
 #include "command/front_state.h"
 #include "group/groups.h"
 #include "group/quorums.h"

@@ -23,7 +23,7 @@
 #include "route/route_private.h"
 #include "route/route_target.h"
 #include "route/rpc.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 
 struct route *route_create(struct front *f)
 {

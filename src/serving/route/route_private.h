@@ -7,7 +7,7 @@
 #include "route/route.h"
 #include "route/route_shown.h"
 #include "route/rpc.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 
 #define RETRY_US 10000   /* retry delay when there is no new leader hint */
 #define FEW      8       /* up to this many items need no allocation in a round */

@@ -12,7 +12,7 @@
 #include "route/route_target.h"
 #include "route/rpc.h"
 #include "route/rpc_format.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 
 /* Limit on one route's results. Above it, reads and scripts are refused, but other writes are
  * not. */

@@ -22,7 +22,7 @@
 #include "route/route.h"
 #include "route/rpc_deadline.h"
 #include "route/rpc_format.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 #include "wire/version.h"
 
 /* Results beyond this size of an answer can't be sent. A write's outcome is then uncertain. */

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cluster/cluster.h"
+#include "cluster/driver/cluster.h"
 #include "route/reach.h"
 #include "wire/version.h"
 

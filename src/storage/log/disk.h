@@ -1,10 +1,10 @@
 /* The files of one directory, as the commit log and the data directory see them.
  *
- * A vtable, so that the same log code runs on a real file system (src/host/disk_posix.c) and on the
- * simulated one, which loses, tears and reorders what was not synced. Names are relative to the
- * directory and hold no '/' except for sub-directories that exist. All calls block. Functions
- * return 0 or a negative status; ST_NOSPACE is the only failure after which the caller may go on
- * writing.
+ * A vtable, so that the same log code runs on a real file system (src/runtime/host/disk_posix.c)
+ * and on the simulated one, which loses, tears and reorders what was not synced. Names are relative
+ * to the directory and hold no '/' except for sub-directories that exist. All calls block.
+ * Functions return 0 or a negative status; ST_NOSPACE is the only failure after which the caller
+ * may go on writing.
  *
  * Durability contract: data is durable after sync(); a created, renamed or removed name after
  * sync_dir(). */

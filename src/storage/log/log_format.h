@@ -1,4 +1,4 @@
-/* Bytes of the commit log, private to src/log/log*.c. Little endian.
+/* Bytes of the commit log, private to src/storage/log/log*.c. Little endian.
  *
  * A directory holds files `%016x.seg`; the number only names the file. A file is a segment of the
  * log or a spare for one, as its header says:

@@ -1,4 +1,4 @@
-/* The inside of struct log, for src/log/log*.c only.
+/* The inside of struct log, for src/storage/log/log*.c only.
  *
  * Invariants: segments are ordered, each begins where the one before ends (or jumps ahead after an
  * accepted loss), and the last one takes the appends; there is always one. synced <= end. Segment

@@ -120,7 +120,7 @@ int record_op_decode_logged(struct slice *payload, struct record_op *ret_op);
 #define ROW_KEYSPACE_META   0xffffffffu
 #define ROW_KEYSPACE_CLOSED 0xfffffffdu /* which incarnations it refuses (machine/machine.h) */
 #define ROW_KEYSPACE_CLUSTER \
-    0xfffffffcu /* of the cluster log's state (cluster/cluster_machine.c) */
+    0xfffffffcu /* of the cluster log's state (cluster/driver/cluster_machine.c) */
 #define ROW_KEYSPACE_LOCKS    0xfffffffbu /* of transactions (machine/machine_lock.c) */
 #define ROW_KEYSPACE_REQUESTS 0xfffffffau /* of clients' sessions (machine/machine_request.c) */
 #define ROW_KEYSPACE_REPLICA \

@@ -1,5 +1,5 @@
 /* Which partitions have damaged rows in the cold tier. The tier finds them (rocks/rocks_heal.h),
- * and the shards have their replicas rebuilt (cluster/cluster_heal.h).
+ * and the shards have their replicas rebuilt (cluster/driver/cluster_heal.h).
  *
  * All fields are atomic. Nothing is stored: after a restart the damage is found again, and a
  * partition may be rebuilt a second time. */

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/logger.h"
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 #include "command/access/permit.h"
 #include "node/flush_events.h"
 

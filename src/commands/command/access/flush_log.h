@@ -5,7 +5,7 @@
 #pragma once
 
 #include "acl/user.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 #include "command/session_state.h"
 
 /* A copy of the request, since the client may leave before the outcome is known. */

@@ -50,8 +50,8 @@ struct eval_figures {
 };
 void eval_figures(const struct call *c, struct eval_figures *ret_figures);
 
-/* --- in a cluster: a script runs at the leader of its keys' partition (route/lane.h), or else as a
- * transaction on its client's node (route/txn.h) --- */
+/* --- in a cluster: a script runs at the leader of its keys' partition (route/lane/lane.h), or else
+ * as a transaction on its client's node (route/txn/txn.h) --- */
 
 struct overlay_rows;
 /* Whether scripts and writes of collections must wait. After slow ones the shard runs some turns

@@ -32,7 +32,7 @@ static const struct script_text *find_at(struct front *f, unsigned shard, const 
 }
 
 /* Copies a missing text from another shard. If the shards are not held, requests them for the next
- * run. In a cluster the text is searched for earlier (route/script_nodes.h). */
+ * run. In a cluster the text is searched for earlier (route/nodes/script_nodes.h). */
 static const struct script_text *text_of_others(struct call *c, struct eval *e, const char *sha1)
 {
     for (unsigned i = 0; i < c->node->shards; i++)

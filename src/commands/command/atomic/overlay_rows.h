@@ -1,9 +1,9 @@
 /* Runs commands on a write buffer above the rows, for scripts and transactions.
  *
- * The underlying rows are this node's (overlay_rows.c), a group's (route/lane_batch.c), or those
- * that a cluster transaction has read (txn_overlay.c). A row that is not yet available reads as
- * absent and sets `missed`. From then on, commands run only to discover which rows they need. The
- * caller must drop their writes and replies, and run them again once the rows are available. */
+ * The underlying rows are this node's (overlay_rows.c), a group's (route/lane/lane_batch.c), or
+ * those that a cluster transaction has read (txn_overlay.c). A row that is not yet available reads
+ * as absent and sets `missed`. From then on, commands run only to discover which rows they need.
+ * The caller must drop their writes and replies, and run them again once the rows are available. */
 #pragma once
 
 #include "command/reserve.h"

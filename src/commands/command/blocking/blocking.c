@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "call/stream_read.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "command/blocking/blocking_args.h"
 #include "command/blocking/blocking_numbers.h"
 #include "command/dispatch.h"

@@ -2,7 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/codec.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/atomic/multi.h"
 #include "command/front_state.h"
 #include "command/pubsub/pubsub.h"

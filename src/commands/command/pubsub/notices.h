@@ -7,7 +7,7 @@
  *
  *   a standalone node      dispatch_call(), EXEC after each of its commands, eval_run()
  *   a partition's group    the leader that proposed the entry, when it applies it (machine.c)
- *   several partitions     the coordinator, when the transaction has committed (route/txn.c)
+ *   several partitions     the coordinator, when the transaction has committed (route/txn/txn.c)
  *   a quorum keyspace      the replica that the client asked, with its answer (serve_quorum.c)
  *
  * One node that stores the key sends `expired` (notices_expiry.c). So delivery is at most once. An

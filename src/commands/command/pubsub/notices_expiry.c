@@ -11,7 +11,7 @@
  * the event is enabled, the leader appends an entry to advance the time.
  *
  * Client tracking learns of expired keys here, too. */
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/front_state.h"
 #include "command/tracking/tracking.h"
 #include "group/groups.h"

@@ -1,7 +1,7 @@
 /* Delivers published messages to the subscribers of a node.
  *
- * In a cluster each message also goes to the other nodes (route/pubsub_nodes.h), which deliver it
- * in the same way. A message passes these stages:
+ * In a cluster each message also goes to the other nodes (route/nodes/pubsub_nodes.h), which
+ * deliver it in the same way. A message passes these stages:
  *
  *   PUBLISH       finds the matching topics on all shards (channels.h), and counts the receivers
  *   outbox        it waits until the publisher's earlier writes are committed
@@ -18,7 +18,8 @@
  *
  * Each shard's queue is bounded (node/shares.h). Publishers wait above SHARE_PUBSUB_QUEUE. Events,
  * whose writers can't always wait, are dropped above SHARE_PUBSUB_EVENTS. Above half of that,
- * messages from other nodes wait in route/pubsub_backlog.h. One message may exceed a limit. */
+ * messages from other nodes wait in route/nodes/pubsub_backlog.h. One message may exceed a limit.
+ */
 #pragma once
 
 #include "call/call.h"

@@ -14,8 +14,9 @@
  * and has a lock of its own.
  *
  * In a cluster, the cursor of a keyspace with a home has no partition, a longer hash, and inverted
- * check bits. The home's leader keeps its key too (route/serve_scan.c), since looking through that
- * partition means reading the whole keyspace. A cursor of the other layout restarts its scan. */
+ * check bits. The home's leader keeps its key too (route/serve/serve_scan.c), since looking through
+ * that partition means reading the whole keyspace. A cursor of the other layout restarts its scan.
+ */
 #pragma once
 
 #include <stdbool.h>

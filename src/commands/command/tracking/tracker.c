@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "call/db_number.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/access/permit.h"
 #include "command/atomic/multi.h"
 #include "command/atomic/multi_private.h"

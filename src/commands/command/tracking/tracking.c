@@ -3,7 +3,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/relay_ops.h"
 #include "command/tracking/tracking_private.h"
 #include "node/shares.h"

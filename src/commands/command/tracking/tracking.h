@@ -30,7 +30,7 @@ void tracking_key_written(struct call *c, const struct key *key);
 /* The key has expired, or will do so unnoticed. */
 void tracking_key_expired(struct front *f, const struct key *key);
 
-/* --- for route/tracking_nodes.h --- */
+/* --- for route/nodes/tracking_nodes.h --- */
 
 /* Passes a change to this node's shards. `writer` is as in struct caller. `keyspace` is an
  * incarnation, or NODE_SPACE_NONE if an older leader has not sent it. */

@@ -1,7 +1,7 @@
 /* The sending side of a shard: it notices the changes of its keys. On a standalone node this also
  * runs on the thread of a shard that has borrowed or holds it. */
 #include "base/planted.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/relay_ops.h"
 #include "command/tracking/tracking_private.h"
 

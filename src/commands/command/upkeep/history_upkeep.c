@@ -7,7 +7,7 @@
 
 #include "base/codec.h"
 #include "base/mem.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/front_state.h"
 #include "command/upkeep/history_recent.h"
 #include "group/group_barrier.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 #include "command/upkeep/eviction.h"
 #include "group/groups.h"
 #include "node/shares.h"

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/front_state.h"
 #include "command/upkeep/history_upkeep.h"
 #include "command/upkeep/size_upkeep.h"
@@ -133,7 +133,7 @@ static const struct field_expiry_ops *fields_ops(struct sweep *x)
 }
 
 /* While a home spreads, the next incarnation has trees whose head is yet to come, and the current
- * one rests under the seal (route/reshard.h). */
+ * one rests under the seal (route/reshard/reshard.h). */
 static bool sweeps_incarnation(const struct shard *s, struct group *g, uint32_t incarnation)
 {
     unsigned count;

@@ -4,7 +4,7 @@
 
 #include "base/mem.h"
 #include "base/planted.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/pubsub/notices.h"
 #include "machine/machine_writes.h"
 #include "store/cold_rows.h"

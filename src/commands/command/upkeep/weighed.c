@@ -1,6 +1,6 @@
 #include "command/upkeep/weighed.h"
 
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "group/groups.h"
 #include "store/engine_page.h"
 #include "types/head.h"

@@ -1,4 +1,4 @@
-#include "cluster/cluster.h"
+#include "cluster/driver/cluster.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,10 +6,10 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_private.h"
-#include "cluster/cluster_redis_mode.h"
-#include "cluster/cluster_setting.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/state/cluster_private.h"
+#include "cluster/state/cluster_setting.h"
+#include "cluster/view/cluster_redis_mode.h"
 #include "node/timing.h"
 
 #define SEEK_MAX 16 /* addresses of members to look for at a start */

@@ -5,9 +5,10 @@
  *   struct cluster_shard   one a shard: makes its groups what the view says
  *
  * The cluster log is the Raft group of partition number node->partitions, behind all data; its
- * state (cluster/cluster_state.h) is a row of that partition, written anew by each command. Up to
- * five members vote in it. The others (and those who lag) ask any member for the state when gossip
- * or an answer names an epoch that they don't have: it is a snapshot, so asking once is enough.
+ * state (cluster/state/cluster_state.h) is a row of that partition, written anew by each command.
+ * Up to five members vote in it. The others (and those who lag) ask any member for the state when
+ * gossip or an answer names an epoch that they don't have: it is a snapshot, so asking once is
+ * enough.
  *
  * Each part does only what it can see to be safe, again and again, and may die between any two
  * steps:
@@ -43,8 +44,8 @@
 #include "base/buffer.h"
 #include "base/list.h"
 #include "base/slice.h"
-#include "cluster/cluster_founding.h"
-#include "cluster/cluster_view.h"
+#include "cluster/state/cluster_founding.h"
+#include "cluster/view/cluster_view.h"
 #include "group/groups.h"
 
 struct cluster;
@@ -98,7 +99,7 @@ struct cluster_options {
     uint64_t self, birth;
     uint64_t cluster; /* as the identity says; 0: of none yet */
     const char *name, *host, *zone;
-    const char *hostname; /* "": none, or NULL (cluster/cluster_hostnames.h) */
+    const char *hostname; /* "": none, or NULL (cluster/view/cluster_hostnames.h) */
     uint16_t client_port, peer_port, weight;
     uint16_t etcd_port; /* 0: it serves none */
     bool clients_here;  /* it listens to clients of its own machine only */

@@ -18,9 +18,9 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "cluster/cluster_heal.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_libraries.h"
+#include "cluster/driver/cluster_heal.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/state/cluster_libraries.h"
 #include "node/timing.h"
 
 #define PULL_US            1000000

@@ -4,9 +4,9 @@
  * others alone ──────────────────────────────▶ identifying ──▶ member      who joins
  *
  * A promise names the founders (u8 format 1 | u8 count | u64 birth | u64 id ...); in formats 2 and
- * 3 what they found stands behind them (cluster/cluster_founding.h). From when it is durable this
- * node founds with exactly these and no others; when all of them have said that they promised the
- * same, each begins the cluster log with that configuration. What follows is done again after a
+ * 3 what they found stands behind them (cluster/state/cluster_founding.h). From when it is durable
+ * this node founds with exactly these and no others; when all of them have said that they promised
+ * the same, each begins the cluster log with that configuration. What follows is done again after a
  * crash anywhere: the promise is kept until the cluster log's state is known.
  *
  * Alone, whoever sees a cluster joins it, unless it has data of its own. When nobody sees one, one
@@ -26,8 +26,8 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/status.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_redis_mode.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/view/cluster_redis_mode.h"
 
 #define PROMISE_FORMAT     1
 #define PROMISE_FOUNDING   2 /* the format that has what they found, where that was told */

@@ -4,9 +4,9 @@
  *
  *   u8 format 1 | u8 flags | u8 expect | u64 cluster | u64 seen | u64 promised | u64 features
  *   | u64 birth | u16 client port | u16 weight | u16 partitions | u8 length | name
- *   | cluster 0: what it founds (cluster/cluster_founding.h); else u8 more flags | u16 etcd port
- *   | with more flag 2: the key of its tokens (struct cluster_token_key)
- *   | with more flag 8: u8 length | the IP address of the etcd port, as text
+ *   | cluster 0: what it founds (cluster/state/cluster_founding.h); else u8 more flags | u16 etcd
+ * port | with more flag 2: the key of its tokens (struct cluster_token_key) | with more flag 8: u8
+ * length | the IP address of the etcd port, as text
  *
  * More flags and port are left out while both are 0, and the port while it is. Older builds ignore
  * the port, the key and the address. The address is left out if a long name leaves no room for it.
@@ -25,9 +25,9 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_name.h"
-#include "cluster/cluster_private.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/state/cluster_name.h"
+#include "cluster/state/cluster_private.h"
 #include "node/timing.h"
 #include "wire/version.h"
 
@@ -365,7 +365,7 @@ static void seek_former(struct cluster *c, const struct ring_map *map)
     c->options.hooks.seek(c->options.hooks.ctx, &address, 1, false);
 }
 
-/* It was to join, and has parted (cluster/cluster_birth.c): who goes on calling it would be
+/* It was to join, and has parted (cluster/driver/cluster_birth.c): who goes on calling it would be
  * refused.
  */
 static bool has_parted(const struct cluster *c, const struct ring_map *map, uint64_t node)

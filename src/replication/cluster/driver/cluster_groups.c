@@ -1,7 +1,7 @@
 /* Answers the replicas' queries about the cluster (struct groups_cluster) from the shard's view. */
-#include "cluster/cluster_flushes.h"
-#include "cluster/cluster_setting.h"
-#include "cluster/cluster_view.h"
+#include "cluster/state/cluster_flushes.h"
+#include "cluster/state/cluster_setting.h"
+#include "cluster/view/cluster_view.h"
 #include "group/groups.h"
 #include "node/node.h"
 #include "ring/slot.h"

@@ -1,9 +1,9 @@
-#include "cluster/cluster_heal.h"
+#include "cluster/driver/cluster_heal.h"
 
 #include "base/bytes.h"
 #include "base/logger.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
+#include "cluster/view/cluster_look.h"
 #include "group/group_copy.h"
 #include "group/group_heal.h"
 #include "group/quorums.h"

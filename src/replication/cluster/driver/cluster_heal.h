@@ -23,7 +23,7 @@
  *   u8 6 OUTDATED                   | u16 place | u64 the owner's node */
 #pragma once
 
-#include "cluster/cluster_inner.h"
+#include "cluster/driver/cluster_inner.h"
 
 void cluster_heal_look(struct cluster_shard *cs); /* after the shard has looked at its replicas */
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body);

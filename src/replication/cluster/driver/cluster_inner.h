@@ -1,4 +1,4 @@
-/* Inside struct cluster (cluster/cluster.h); included by its files only.
+/* Inside struct cluster (cluster/driver/cluster.h); included by its files only.
  *
  *   cluster.c          life, events, turns, pictures for the shards
  *   cluster_send.c     what any shard asks for, brought here
@@ -23,8 +23,8 @@
 
 #include "base/map.h"
 #include "base/sm.h"
-#include "cluster/cluster.h"
-#include "cluster/cluster_spread.h"
+#include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_spread.h"
 #include "node/node.h"
 #include "store/engine_size.h"
 #include "wire/member_message.h"

@@ -13,9 +13,9 @@
  * that state, as after a restart, it shows what the other owners report. */
 #include "base/hlc.h"
 #include "base/planted.h"
-#include "cluster/cluster_hints.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_look.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/status/cluster_hints.h"
+#include "cluster/view/cluster_look.h"
 #include "group/quorums.h"
 
 #define COUNT_US  1000000

@@ -12,15 +12,15 @@
  * A leadership won by election is passed on without that delay. One that was received because the
  * planned leader is unfit (it is stopping, or has a bad disk or clock) goes back when that node
  * recovers. None moves while a follower catches up, since the next leader has not kept its log. */
-#include "cluster/cluster_lead.h"
+#include "cluster/driver/cluster_lead.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "base/planted.h"
-#include "cluster/cluster_heal.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_leader_zone.h"
+#include "cluster/driver/cluster_heal.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/state/cluster_leader_zone.h"
 #include "group/group_copy.h"
 #include "ring/leaders.h"
 

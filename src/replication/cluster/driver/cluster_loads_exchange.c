@@ -1,13 +1,13 @@
 /* Exchanges the nodes' load metrics (node/load.h). They are the last part of MESSAGE_CLUSTER_SIZES:
  *
- *   u8 n | n x i64, the values in their order | the hostname (cluster/cluster_hostnames.h)
- *   | the sizes of the node's keyspaces (cluster/cluster_usage.h)
+ *   u8 n | n x i64, the values in their order | the hostname (cluster/view/cluster_hostnames.h)
+ *   | the sizes of the node's keyspaces (cluster/status/cluster_usage.h)
  *   | its refused requests (node/refused.h) | recent flushes (node/flush_events.h)
  *
  * Newer builds may send more values. Older builds send fewer, or nothing. */
 #include "base/bytes.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/status/cluster_usage.h"
 #include "node/flush_events.h"
 #include "node/metrics.h"
 #include "node/refused.h"

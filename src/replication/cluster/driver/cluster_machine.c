@@ -1,5 +1,5 @@
-/* The cluster log's machine: what its commands mean is in cluster/cluster_state.h; here is where
- * the state is kept.
+/* The cluster log's machine: what its commands mean is in cluster/state/cluster_state.h; here is
+ * where the state is kept.
  *
  * The state is one row of the log's partition, keyspace ROW_KEYSPACE_CLUSTER, key "state":
  * cluster_state_encode(). Each command that changes something writes it anew, so it is flushed,
@@ -19,8 +19,8 @@
  * States of one cluster are ordered by their epochs: the newest counts, wherever it came from. */
 #include "base/check.h"
 #include "base/status.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_libraries.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/state/cluster_libraries.h"
 #include "wire/version.h"
 
 #define STATE_KEY    "state"

@@ -10,8 +10,8 @@
  * There is no leader, so each owner checks whether a move can advance (replica/replica_members.c).
  * The first reachable owner proposes the next stage. The others do so after a delay. */
 #include "base/status.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_look.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/view/cluster_look.h"
 #include "group/quorums.h"
 
 static uint64_t replica_in(const struct ring_set *set, uint64_t self)

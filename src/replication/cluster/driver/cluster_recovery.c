@@ -3,9 +3,9 @@
  * It does so once a second while it has notes, and once more when they end. A quorum replica has no
  * leader, so it reports itself that it refuses writes. */
 #include "base/status.h"
-#include "cluster/cluster_heal.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_look.h"
+#include "cluster/driver/cluster_heal.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_look.h"
 #include "group/group_copy.h"
 #include "group/quorums.h"
 #include "wire/version.h"

@@ -1,7 +1,7 @@
 /* What any shard's thread asks of the cluster, brought to its own. */
 #include "base/check.h"
 #include "base/mem.h"
-#include "cluster/cluster_inner.h"
+#include "cluster/driver/cluster_inner.h"
 
 static void send(struct shard *s, struct env_task *task)
 {

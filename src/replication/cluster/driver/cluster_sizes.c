@@ -11,7 +11,7 @@
  *   | u16 w | w x u16 partition
  *   | u16 l | l x u16 partition
  *   | u16 b | b x (u16 partition | u16 owners, a bit each by their place)
- *   | what cluster_lags.c adds | what cluster_loads.c adds
+ *   | what cluster_lags.c adds | what cluster_loads_exchange.c adds
  *
  * Of a partition of a quorum keyspace each owner tells the last of these for itself alone, with a
  * second bit NODE_DOUBT_SHIFT above the first.
@@ -30,8 +30,8 @@
  * know of it, as whoever found it may be gone; that a replica is late ends when a leader says so.
  */
 #include "base/bytes.h"
-#include "cluster/cluster_hints.h"
-#include "cluster/cluster_inner.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/status/cluster_hints.h"
 #include "group/quorums.h"
 #include "node/recovery_notes.h"
 #include "node/sizes.h"

@@ -1,7 +1,7 @@
 /* Maps addresses to JOIN commands. Several JOINs may run at once, and a refusal must fail only the
  * right one. A name may have many addresses, and two JOINs may name one node. An ambiguous refusal
  * applies to all matching JOINs. */
-#include "cluster/cluster_inner.h"
+#include "cluster/driver/cluster_inner.h"
 
 void cluster_sought(struct cluster *c, struct slice asked, struct slice address)
 {

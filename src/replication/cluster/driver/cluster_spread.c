@@ -1,10 +1,10 @@
-#include "cluster/cluster_spread.h"
+#include "cluster/driver/cluster_spread.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "cluster/cluster_inner.h"
+#include "cluster/driver/cluster_inner.h"
 #include "node/timing.h"
 
 #define ASK_US 250000 /* retry interval for lost frames; enough for distant members to answer */

@@ -1,6 +1,6 @@
 /* A survivor's part of a rebuild: steps 2 to 5 of cluster_rebuild.h. Each step follows from the row
  * and from what the replica has stored, so a restart at any point goes on where it was. */
-#include "cluster/cluster_inner.h"
+#include "cluster/driver/cluster_inner.h"
 #include "group/group_rebuild.h"
 #include "ring/slot.h"
 

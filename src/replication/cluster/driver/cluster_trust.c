@@ -9,8 +9,8 @@
  *
  * A node that bootstraps or joins has no stored state, so it trusts the first one that it gets. */
 #include "base/status.h"
-#include "cluster/cluster_inner.h"
-#include "cluster/cluster_look.h"
+#include "cluster/driver/cluster_inner.h"
+#include "cluster/view/cluster_look.h"
 #include "node/timing.h"
 
 /* first timeout; frames get lost while links come up */

@@ -1,7 +1,7 @@
 /* Status text: what a node that is not a member yet is waiting for. */
 #include <stdio.h>
 
-#include "cluster/cluster_inner.h"
+#include "cluster/driver/cluster_inner.h"
 
 #define NAMES_BYTES 80 /* small enough for the whole sentence to fit CLUSTER_WAITS_BYTES */
 

@@ -15,9 +15,9 @@
  *             | u64 sealed ms | u8 atomic   from format 7 on, which WIRE_FEATURE_RESHARD brings
  *             | size limit   in format 8, which WIRE_FEATURE_MAXSIZE brings
  *   u16 n | n x setting    ascending by name:  text name | text value
- *   u64 users' epoch | u32 length | users    from format 3 on: cluster/cluster_users.c
+ *   u64 users' epoch | u32 length | users    from format 3 on: cluster/state/cluster_users.c
  *   u64 libraries' epoch | u32 length | libraries    if STATE_LIBRARIES is added to the format
- *             | u32 length | senders    cluster/cluster_libraries.h
+ *             | u32 length | senders    cluster/state/cluster_libraries.h
  *   map                    the rest: ring/map_code.h
  *   text: u16 length | bytes
  *
@@ -29,9 +29,9 @@
 #include "base/mem.h"
 #include "base/reader.h"
 #include "base/status.h"
-#include "cluster/cluster_homes.h"
-#include "cluster/cluster_private.h"
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_homes.h"
+#include "cluster/state/cluster_private.h"
+#include "cluster/state/cluster_reshard.h"
 #include "node/libraries.h"
 #include "ring/map_code.h"
 #include "ring/slot.h"

@@ -1,5 +1,5 @@
 /* Encoders and decoders of cluster_commands.def. */
-#include "cluster/cluster_command.h"
+#include "cluster/state/cluster_command.h"
 
 #include "base/check.h"
 #include "base/reader.h"

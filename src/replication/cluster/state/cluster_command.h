@@ -16,7 +16,7 @@
 
 #include "base/buffer.h"
 #include "base/slice.h"
-#include "cluster/cluster_commands.def"
+#include "cluster/state/cluster_commands.def"
 #include "ring/map.h"
 
 #define CLUSTER_WHY_BYTES_MAX 191

@@ -1,7 +1,7 @@
-#include "cluster/cluster_flushes.h"
+#include "cluster/state/cluster_flushes.h"
 
 #include "base/check.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "wire/version.h"
 
 #define FORGOTTEN_MAX 65536 /* the most assigned ids that a power cut may lose */

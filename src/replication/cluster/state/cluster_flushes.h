@@ -14,7 +14,7 @@
  * second for two years. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 bool cluster_stamps_on(const struct cluster_state *s); /* whether WIRE_FEATURE_FLUSHES is on */
 

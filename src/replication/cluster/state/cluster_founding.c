@@ -1,4 +1,4 @@
-#include "cluster/cluster_founding.h"
+#include "cluster/state/cluster_founding.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -7,15 +7,15 @@
 #include "base/check.h"
 #include "base/reader.h"
 #include "base/status.h"
-#include "cluster/cluster_homes.h"
-#include "cluster/cluster_private.h"
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_homes.h"
+#include "cluster/state/cluster_private.h"
+#include "cluster/state/cluster_setting.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
 /* --- the first command of the cluster log --- */
 
-/* Reads a cluster's initial keyspaces from a FOUND command (cluster/cluster_commands.def). */
+/* Reads a cluster's initial keyspaces from a FOUND command (cluster/state/cluster_commands.def). */
 struct found_reader {
     struct reader left;
     struct slice numbers; /* the incarnations of "0", "1" ... */

@@ -17,7 +17,7 @@
 
 #include "base/buffer.h"
 #include "base/slice.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 #define CLUSTER_FOUND_REPLICAS       3u /* the default */
 #define CLUSTER_FOUNDING_BYTES       4u

@@ -1,11 +1,11 @@
-#include "cluster/cluster_homes.h"
+#include "cluster/state/cluster_homes.h"
 
 #include <limits.h>
 
 #include "base/mem.h"
-#include "cluster/cluster_leader_zone.h"
-#include "cluster/cluster_next.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_leader_zone.h"
+#include "cluster/state/cluster_next.h"
+#include "cluster/state/cluster_private.h"
 #include "ring/leaders.h"
 #include "ring/slot.h"
 

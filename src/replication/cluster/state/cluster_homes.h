@@ -6,7 +6,7 @@
  * change; its partition moves like any other. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 #define CLUSTER_FOUND_HOME 0x80 /* flag in a keyspace's place byte in CLUSTER_FOUND */
 

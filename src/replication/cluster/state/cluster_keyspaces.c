@@ -8,8 +8,8 @@
 #include "base/planted.h"
 #include "base/plural.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_private.h"
+#include "cluster/state/cluster_reshard.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 

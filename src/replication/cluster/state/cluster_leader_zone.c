@@ -1,8 +1,8 @@
-#include "cluster/cluster_leader_zone.h"
+#include "cluster/state/cluster_leader_zone.h"
 
 #include <stdio.h>
 
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 #include "wire/version.h"
 
 static const struct cluster_member *older_member(const struct cluster_state *s)

@@ -2,7 +2,7 @@
  * WIRE_FEATURE_HOME_SCANS: builds that plan different leaders would pass leaderships to and fro. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 /* The zone for ring_leaders(), or "". It belongs to the state. */
 const char *cluster_leader_zone(const struct cluster_state *s);

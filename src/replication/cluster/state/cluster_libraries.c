@@ -1,9 +1,9 @@
-#include "cluster/cluster_libraries.h"
+#include "cluster/state/cluster_libraries.h"
 
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "node/libraries.h"
 #include "node/node.h"
 #include "wire/version.h"

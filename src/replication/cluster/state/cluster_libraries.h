@@ -1,6 +1,6 @@
 /* The cluster's function libraries (node/libraries.h). They are part of its state, so every member
- * gets them, also one that joins later or was away. route/libraries_lease.h keeps a node from using
- * outdated ones.
+ * gets them, also one that joins later or was away. route/nodes/libraries_lease.h keeps a node from
+ * using outdated ones.
  *
  * Clients of a Redis Cluster send a change to every primary, and fail if one refuses it. So each
  * other node may repeat a change once, while it is in effect. The state has the latest senders:
@@ -8,7 +8,7 @@
  *   senders:  n x (u64 hash of the change | u64 node), oldest first; node 0: it was applied */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 struct node;
 

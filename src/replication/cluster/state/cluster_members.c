@@ -8,7 +8,7 @@
 #include "base/planted.h"
 #include "base/plural.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "ring/slot.h"
 
 /* [from] & 1 << to */

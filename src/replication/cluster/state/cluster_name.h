@@ -2,7 +2,7 @@
  * the metadata is malformed. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 bool cluster_meta_takes_tls(struct slice meta); /* links to the node may begin with TLS */
 const char *cluster_meta_name(struct slice meta, char to[CLUSTER_NAME_BYTES_MAX + 1]);

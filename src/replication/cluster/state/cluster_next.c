@@ -1,11 +1,11 @@
-#include "cluster/cluster_next.h"
+#include "cluster/state/cluster_next.h"
 
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "ring/diff.h"
 #include "ring/placement.h"
 #include "wire/version.h"

@@ -17,7 +17,7 @@
  * that are not settled, and proposes their next stage itself. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 #include "ring/placement.h"
 
 struct cluster_limits {

@@ -1,4 +1,4 @@
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "base/number.h"
 #include "base/plural.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "wire/version.h"
 
 static unsigned majority(unsigned replicas)

@@ -6,7 +6,7 @@
  * "siblings=1". Unknown fields are preserved and ignored. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 struct cluster_numbers {
     uint8_t replicas; /* N; 0: the keyspace is strong */

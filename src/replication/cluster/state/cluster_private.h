@@ -1,8 +1,8 @@
 /* What the parts of the cluster log's state machine share. */
 #pragma once
 
-#include "cluster/cluster_numbers.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/state/cluster_state.h"
 
 struct cluster_state {
     uint64_t id;

@@ -1,10 +1,10 @@
 /* The cluster log's part of a rebuild: steps 1 and 3 of cluster_rebuild.h. */
-#include "cluster/cluster_rebuild.h"
+#include "cluster/state/cluster_rebuild.h"
 
 #include "base/planted.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_private.h"
+#include "cluster/state/cluster_reshard.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 

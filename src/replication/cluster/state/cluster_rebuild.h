@@ -36,7 +36,7 @@
  * serving it until they learn of the decision. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 /* What a rebuild means for one partition, from best to worst. */
 enum cluster_loss {

@@ -1,9 +1,9 @@
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_reshard.h"
 
 #include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 

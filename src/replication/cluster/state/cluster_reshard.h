@@ -1,11 +1,11 @@
-/* The cluster log's part in spreading a home (route/reshard.h).
+/* The cluster log's part in spreading a home (route/reshard/reshard.h).
  *
  * BEGIN gives the keyspace a next incarnation, which names the attempt. CLAIM succeeds once for it.
  * SWITCH and CANCEL apply only while it is the next one, so exactly one of them wins. A cluster has
  * one attempt at a time. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 /* Why an attempt was cancelled. These values are stored. */
 enum reshard_reason {

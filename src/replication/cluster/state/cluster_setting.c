@@ -1,4 +1,4 @@
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "base/slice.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 #include "node/timing.h"
 
 /* X(NAME, name, kind, default, min, max, what it is for); durations in ms, and the smallest that

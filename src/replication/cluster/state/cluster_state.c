@@ -1,4 +1,4 @@
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "ring/slot.h"
 #include "store/record.h"
 #include "wire/version.h"

@@ -23,7 +23,7 @@
 
 #include "base/buffer.h"
 #include "base/slice.h"
-#include "cluster/cluster_command.h"
+#include "cluster/state/cluster_command.h"
 #include "node/size_limit.h"
 #include "ring/map.h"
 

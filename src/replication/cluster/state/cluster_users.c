@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/status.h"
-#include "cluster/cluster_private.h"
+#include "cluster/state/cluster_private.h"
 #include "wire/version.h"
 
 #define USERS_FORMAT 1

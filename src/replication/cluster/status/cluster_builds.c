@@ -1,10 +1,10 @@
-#include "cluster/cluster_builds.h"
+#include "cluster/status/cluster_builds.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 
 #define OLDER_NAMED_MAX 8
 #define SECONDS         1000000 /* splits a build stamp into date and HHMMSS */

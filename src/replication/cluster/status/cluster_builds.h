@@ -2,7 +2,7 @@
  * since all of them may be working. Nodes report their builds to each other (node/load.h). */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 /* Appends text like "n1 and 1 more: 20261222.085907; older: n3 (20261221.101010)", or nothing if
  * all known builds are equal. */

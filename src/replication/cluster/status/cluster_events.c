@@ -1,4 +1,4 @@
-#include "cluster/cluster_events.h"
+#include "cluster/status/cluster_events.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -9,10 +9,10 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/plural.h"
-#include "cluster/cluster_backups.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_reshard.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_backups.h"
+#include "cluster/view/cluster_look.h"
 
 #define ABSENCE_US 10000000 /* shorter absences count only if declared down */
 #define SPAN_BYTES 32

@@ -8,7 +8,7 @@
  * One thread at a time. */
 #pragma once
 
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 
 #define CLUSTER_EVENTS_MAX 100 /* older events are dropped */
 /* Moves begin one after another. They count as one event until none has run for this long. */

@@ -1,4 +1,4 @@
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 #include <ctype.h>
 #include <stdarg.h>
@@ -10,13 +10,13 @@
 #include "base/plural.h"
 #include "base/status.h"
 #include "base/utc.h"
-#include "cluster/cluster_backups.h"
-#include "cluster/cluster_isolated.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_numbers.h"
-#include "cluster/cluster_outlook.h"
-#include "cluster/cluster_tls.h"
-#include "cluster/cluster_tolerance.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/status/cluster_isolated.h"
+#include "cluster/status/cluster_outlook.h"
+#include "cluster/status/cluster_tls.h"
+#include "cluster/status/cluster_tolerance.h"
+#include "cluster/view/cluster_backups.h"
+#include "cluster/view/cluster_look.h"
 #include "group/groups.h"
 #include "group/quorums.h"
 #include "node/cold_file.h"

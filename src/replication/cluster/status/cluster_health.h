@@ -18,7 +18,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "node/env.h"
 #include "node/node.h"
 #include "node/recovery_notes.h"

@@ -1,11 +1,11 @@
-#include "cluster/cluster_isolated.h"
+#include "cluster/status/cluster_isolated.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_tls.h"
+#include "cluster/status/cluster_tls.h"
+#include "cluster/view/cluster_look.h"
 
 #define NAMES_BYTES (CLUSTER_NAME_BYTES_MAX + 40)
 

@@ -2,7 +2,7 @@
  * clients can't use the partitions that they lead. Gossip still works, so it does not show this. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 /* Whether `node` is alive but has had no link to this node for longer than a reconnect or an
  * election takes. Returns false if `links` is NULL. */

@@ -4,9 +4,9 @@
 
 #include "base/plural.h"
 #include "base/utc.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_hints.h"
-#include "cluster/cluster_look.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/status/cluster_hints.h"
+#include "cluster/view/cluster_look.h"
 
 static bool is_fresh(const struct cluster_facts *f, const uint64_t *told_us)
 {

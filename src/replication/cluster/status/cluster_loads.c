@@ -1,8 +1,8 @@
 /* Reads the load metrics that the nodes have reported (node/load.h). */
 #include "base/mem.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/status/cluster_usage.h"
+#include "cluster/view/cluster_look.h"
 #include "node/metrics.h"
 
 const struct node_load *cluster_load_of(const struct cluster_facts *f, uint64_t node)

@@ -1,8 +1,8 @@
-#include "cluster/cluster_outlook.h"
+#include "cluster/status/cluster_outlook.h"
 
 #include "base/mem.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/view/cluster_look.h"
 #include "ring/slot.h"
 
 /* --- stalled partitions --- */

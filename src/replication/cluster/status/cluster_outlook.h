@@ -7,8 +7,8 @@
  * leader could replace that replica. */
 #pragma once
 
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_rebuild.h"
+#include "cluster/state/cluster_rebuild.h"
+#include "cluster/status/cluster_health.h"
 
 bool cluster_outlook_stalled(const struct cluster_facts *f, unsigned place);
 

@@ -1,10 +1,10 @@
-#include "cluster/cluster_recovery_text.h"
+#include "cluster/status/cluster_recovery_text.h"
 
 #include <inttypes.h>
 
 #include "base/number.h"
 #include "base/plural.h"
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 
 /* "node n2" `before` "3 partitions" `after`, and the other node's name if there is one */
 static const struct {

@@ -1,7 +1,7 @@
 /* The words for a note of node/recovery_notes.h. */
 #pragma once
 
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "node/recovery_notes.h"
 
 const char *cluster_recovery_kind(const struct recovery_note *n); /* "snapshot" */

@@ -1,21 +1,21 @@
-#include "cluster/cluster_report.h"
+#include "cluster/status/cluster_report.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cluster/cluster_backups.h"
-#include "cluster/cluster_builds.h"
-#include "cluster/cluster_homes.h"
-#include "cluster/cluster_isolated.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_next.h"
-#include "cluster/cluster_recovery_text.h"
-#include "cluster/cluster_redis_mode.h"
-#include "cluster/cluster_reshard_report.h"
-#include "cluster/cluster_tls.h"
-#include "cluster/cluster_tolerance.h"
+#include "cluster/state/cluster_homes.h"
+#include "cluster/state/cluster_next.h"
+#include "cluster/status/cluster_builds.h"
+#include "cluster/status/cluster_isolated.h"
+#include "cluster/status/cluster_recovery_text.h"
+#include "cluster/status/cluster_reshard_report.h"
+#include "cluster/status/cluster_tls.h"
+#include "cluster/status/cluster_tolerance.h"
+#include "cluster/view/cluster_backups.h"
+#include "cluster/view/cluster_look.h"
+#include "cluster/view/cluster_redis_mode.h"
 #include "group/groups.h"
 #include "node/size_limit_text.h"
 #include "ring/diff.h"

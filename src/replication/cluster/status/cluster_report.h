@@ -3,7 +3,7 @@
  * members. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 #include "node/refused.h"
 #include "wire/reply.h"
 

@@ -1,9 +1,9 @@
-#include "cluster/cluster_reshard_report.h"
+#include "cluster/status/cluster_reshard_report.h"
 
 #include <stdio.h>
 
-#include "cluster/cluster_reshard.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/state/cluster_reshard.h"
+#include "cluster/status/cluster_usage.h"
 #include "ring/slot.h"
 
 #define DONE_SHOWN_MS (UINT64_C(24) * 3600 * 1000)

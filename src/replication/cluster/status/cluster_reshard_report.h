@@ -5,7 +5,7 @@
  * (node/load.h), so they lag by some seconds. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 /* "copying", "cancelled" or "done"; NULL if the keyspace has no attempt on record. */
 const char *cluster_reshard_word(const struct cluster_keyspace *k);

@@ -4,8 +4,8 @@
 
 #include "base/mem.h"
 #include "base/plural.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_look.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_look.h"
 #include "ring/slot.h"
 
 static void count_one(unsigned *count, unsigned *first, unsigned place)

@@ -1,9 +1,9 @@
-#include "cluster/cluster_serving.h"
+#include "cluster/status/cluster_serving.h"
 
 #include <stdio.h>
 
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/view/cluster_look.h"
 #include "ring/slot.h"
 
 bool cluster_reaches(const struct cluster_facts *f, struct env *links, uint64_t node)

@@ -9,7 +9,7 @@
  * a full disk, since reads and deletes still work. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 /* Whether `node` is this node, or is linked to it and has a working disk. Any thread. */
 bool cluster_reaches(const struct cluster_facts *f, struct env *links, uint64_t node);

@@ -1,11 +1,11 @@
-#include "cluster/cluster_tls.h"
+#include "cluster/status/cluster_tls.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/mem.h"
 #include "base/utc.h"
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 
 #define DATE_CHARS 10 /* length of the date in utc_text() */
 #define SPAN_BYTES 32

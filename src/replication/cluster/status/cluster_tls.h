@@ -4,7 +4,7 @@
  * on a standalone node, which has no links. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 #define CLUSTER_CERTIFICATE_SOON_S (14 * 86400) /* advise renewal this long before expiry */
 

@@ -1,11 +1,11 @@
-#include "cluster/cluster_tolerance.h"
+#include "cluster/status/cluster_tolerance.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "base/plural.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/view/cluster_look.h"
 #include "ring/slot.h"
 
 #define TOLERANT     3 /* the fewest nodes, replicas or voters whose majority survives a loss */

@@ -5,7 +5,7 @@
  * can't tolerate some member's failure always has at least one. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 #define CLUSTER_TWO_NODES_TEXT                                                                    \
     "Automatic failover needs a third node: while one of two is down, the other does not serve. " \

@@ -1,7 +1,7 @@
-#include "cluster/cluster_usage.h"
+#include "cluster/status/cluster_usage.h"
 
-#include "cluster/cluster_hints.h"
-#include "cluster/cluster_look.h"
+#include "cluster/status/cluster_hints.h"
+#include "cluster/view/cluster_look.h"
 
 #define ROW_BYTES  (1 + 1 + 4 + 8 + 8)
 #define NUMBER_MAX (UINT64_C(1) << 48) /* so that sums of all nodes do not overflow */

@@ -1,4 +1,4 @@
-#include "cluster/cluster_backups.h"
+#include "cluster/view/cluster_backups.h"
 
 #include <inttypes.h>
 #include <stdio.h>

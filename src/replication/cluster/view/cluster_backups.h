@@ -16,7 +16,7 @@
 #pragma once
 
 #include "base/buffer.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "node/backups.h"
 #include "node/node.h"
 

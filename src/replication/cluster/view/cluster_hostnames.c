@@ -1,4 +1,4 @@
-#include "cluster/cluster_hostnames.h"
+#include "cluster/view/cluster_hostnames.h"
 
 #include <ctype.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* The hostnames by which clients reach the nodes: each node's advertise-host, if that is a name. A
- * node sends its hostname after its load metrics (cluster_loads.c):
+ * node sends its hostname after its load metrics (cluster_loads_exchange.c):
  *
  *   u8 length | name, length 0: no hostname
  *

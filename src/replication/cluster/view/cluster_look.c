@@ -1,4 +1,4 @@
-#include "cluster/cluster_look.h"
+#include "cluster/view/cluster_look.h"
 
 #include <ctype.h>
 #include <inttypes.h>

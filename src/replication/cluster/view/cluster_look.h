@@ -2,7 +2,7 @@
  * reachability, and the layers' replica counts. */
 #pragma once
 
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "node/config.h"
 
 #define CLUSTER_ID_BYTES 41 /* 40 hex digits, like Redis node ids, plus the NUL */

@@ -1,4 +1,4 @@
-#include "cluster/cluster_redis_mode.h"
+#include "cluster/view/cluster_redis_mode.h"
 
 #include <stdio.h>
 

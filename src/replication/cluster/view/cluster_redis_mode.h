@@ -6,7 +6,7 @@
  * advises to finish the change. The layout of existing keyspaces never follows the setting. */
 #pragma once
 
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 #include "node/node.h"
 #include "wire/version.h"
 

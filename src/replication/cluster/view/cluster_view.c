@@ -1,4 +1,4 @@
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -10,8 +10,8 @@
 #include <stdint.h>
 
 #include "base/hash.h"
-#include "cluster/cluster_hostnames.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
+#include "cluster/view/cluster_hostnames.h"
 
 struct node; /* node/node.h */
 struct raft_config;

@@ -1,8 +1,8 @@
-#include "run/busy_home.h"
+#include "run/cluster/busy_home.h"
 
 #include <time.h>
 
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "group/groups.h"
 #include "net/os.h"
 #include "node/node.h"

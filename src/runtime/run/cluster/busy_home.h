@@ -1,5 +1,5 @@
 /* Finds a home that keeps its shard busy, so that status can advise to spread it
- * (cluster/cluster_reshard_report.h).
+ * (cluster/status/cluster_reshard_report.h).
  *
  * A window of ten seconds counts for a home if the shard's thread ran for 70% of it, and the home
  * had most of the shard's work. Six such windows in a row make it busy for the next ten minutes.

@@ -1,6 +1,6 @@
 /* The addresses of this node and of the others, the start and end of gossip, and the driver's
  * orders to it. cluster_peers_listen.c handles what arrives from other nodes. */
-#include "run/cluster_peers.h"
+#include "run/cluster/cluster_peers.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -16,7 +16,7 @@
 #include "net/os.h"
 #include "net/seeker.h"
 #include "node/timing.h"
-#include "run/cluster_peers_private.h"
+#include "run/cluster/cluster_peers_private.h"
 #include "run/server_private.h"
 
 #define DEFAULT_PORT 7401
@@ -125,7 +125,7 @@ static bool first_seed(const struct server *server, struct peer_address *ret_add
     return seed.found;
 }
 
-/* advertise-host replaces it before it is told to anybody (run/server_advertise.h). */
+/* advertise-host replaces it before it is told to anybody (run/cluster/server_advertise.h). */
 static void host_choose(struct cluster_peers *p)
 {
     struct peer_address own, seed;

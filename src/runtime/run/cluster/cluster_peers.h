@@ -2,8 +2,8 @@
  * (net/gossip.h), and the looking up of names (net/seeker.h), joined to the shards. */
 #pragma once
 
-#include "cluster/cluster.h"
-#include "cluster/cluster_view.h"
+#include "cluster/driver/cluster.h"
+#include "cluster/view/cluster_view.h"
 #include "net/gossip.h"
 #include "node/config.h"
 

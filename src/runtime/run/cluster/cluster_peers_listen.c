@@ -12,7 +12,7 @@
 #include "host/log_file.h"
 #include "net/os.h"
 #include "net/peer_mac.h"
-#include "run/cluster_peers_private.h"
+#include "run/cluster/cluster_peers_private.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
 

@@ -3,7 +3,7 @@
 
 #include <stdatomic.h>
 
-#include "run/cluster_peers.h"
+#include "run/cluster/cluster_peers.h"
 
 #define HOST_BYTES 256
 

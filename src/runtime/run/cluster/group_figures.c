@@ -1,12 +1,12 @@
 /* The counters of all shards, and how their groups stand right now: who looks at a cluster in which
  * nothing moves sees here whether groups have no leader, have one that can't commit, or wait for
  * the disk (log_sync_... of INFO torc). */
-#include "run/group_figures.h"
+#include "run/cluster/group_figures.h"
 
 #include <inttypes.h>
 #include <stddef.h>
 
-#include "cluster/cluster_lead.h"
+#include "cluster/driver/cluster_lead.h"
 #include "group/groups.h"
 #include "run/server_private.h"
 

@@ -1,4 +1,4 @@
-#include "run/peer_list.h"
+#include "run/cluster/peer_list.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -6,7 +6,7 @@
 
 #include "base/hash.h"
 #include "base/status.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 #include "run/server_private.h"
 
 #define SEPARATORS ", \t"

@@ -1,8 +1,9 @@
 /* The setting `join` as a list of nodes. A list that has this node's own client address, and
  * others, names the nodes that bootstrap a cluster together, and implies `expect`.
  *
- * These nodes compare a hash of their lists (cluster/cluster_birth.c). It ignores order, case and
- * repeats, but not how a host is spelled, since a name may resolve differently on each machine. */
+ * These nodes compare a hash of their lists (cluster/driver/cluster_birth.c). It ignores order,
+ * case and repeats, but not how a host is spelled, since a name may resolve differently on each
+ * machine. */
 #pragma once
 
 #include <stdint.h>

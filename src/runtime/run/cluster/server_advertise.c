@@ -1,4 +1,4 @@
-#include "run/server_advertise.h"
+#include "run/cluster/server_advertise.h"
 
 #include <ctype.h>
 #include <inttypes.h>

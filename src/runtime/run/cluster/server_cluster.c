@@ -1,6 +1,6 @@
 /* Opens and closes the server's part in a cluster, does the main thread's work for it, and answers
  * questions about it. server_cluster_private.h lists the other parts. */
-#include "run/server_cluster.h"
+#include "run/cluster/server_cluster.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,10 +17,10 @@
 #include "net/os.h"
 #include "node/timing.h"
 #include "relay/relay.h"
-#include "run/cluster_peers.h"
-#include "run/group_figures.h"
-#include "run/server_cluster_private.h"
-#include "run/server_views.h"
+#include "run/cluster/cluster_peers.h"
+#include "run/cluster/group_figures.h"
+#include "run/cluster/server_cluster_private.h"
+#include "run/cluster/server_views.h"
 
 #define PROMISE_FILE      "cluster-promise"
 #define PROMISE_BYTES_MAX 65536

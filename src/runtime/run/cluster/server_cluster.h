@@ -1,5 +1,5 @@
 /* The server's part in a cluster: the other nodes' port with gossip and links, the groups of each
- * shard, and the driver (cluster/cluster.h), whose hooks are carried out here.
+ * shard, and the driver (cluster/driver/cluster.h), whose hooks are carried out here.
  *
  * Threads: the driver calls its hooks on the shard that has the cluster log. What blocks goes on
  * elsewhere: names are looked up by the seeker's thread, the identity and the promise are written

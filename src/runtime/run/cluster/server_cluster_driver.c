@@ -1,5 +1,6 @@
-/* Creates the cluster's driver (cluster/cluster.h) from the settings, and implements its hooks. The
- * hooks run on the home shard's thread, and leave what blocks to server_cluster_tick(). */
+/* Creates the cluster's driver (cluster/driver/cluster.h) from the settings, and implements its
+ * hooks. The hooks run on the home shard's thread, and leave what blocks to server_cluster_tick().
+ */
 #include <arpa/inet.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,13 +9,13 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_tolerance.h"
+#include "cluster/status/cluster_tolerance.h"
 #include "host/known_peers.h"
 #include "net/peer_address.h"
 #include "ring/tokens.h"
-#include "run/cluster_peers.h"
-#include "run/server_cluster_private.h"
-#include "run/server_views.h"
+#include "run/cluster/cluster_peers.h"
+#include "run/cluster/server_cluster_private.h"
+#include "run/cluster/server_views.h"
 
 #define SIZES_US 5000000
 

@@ -6,9 +6,9 @@
 #include "command/front_state.h"
 #include "net/os.h"
 #include "route/rpc_serve.h"
-#include "run/cluster_peers.h"
-#include "run/server_cluster.h"
-#include "run/server_cluster_private.h"
+#include "run/cluster/cluster_peers.h"
+#include "run/cluster/server_cluster.h"
+#include "run/cluster/server_cluster_private.h"
 
 #define GOODBYE_US  2000000 /* longest wait after announcing the leave */
 #define STALLED_US  1000000 /* give up if no leadership was transferred for this long */

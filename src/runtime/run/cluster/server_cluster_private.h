@@ -6,7 +6,7 @@
  *   server_cluster_leave.c    graceful shutdown */
 #pragma once
 
-#include "cluster/cluster.h"
+#include "cluster/driver/cluster.h"
 #include "run/server_private.h"
 
 /* A request from the driver to the main thread. */

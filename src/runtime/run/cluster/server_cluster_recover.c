@@ -6,10 +6,10 @@
 #include "base/status.h"
 #include "host/known_peers.h"
 #include "ring/slot.h"
-#include "run/cluster_peers.h"
-#include "run/server_cluster.h"
-#include "run/server_cluster_private.h"
-#include "run/server_views.h"
+#include "run/cluster/cluster_peers.h"
+#include "run/cluster/server_cluster.h"
+#include "run/cluster/server_cluster_private.h"
+#include "run/cluster/server_views.h"
 
 #define MISSING_TOLD_MAX 64
 

@@ -5,7 +5,7 @@
 
 #include "base/logger.h"
 #include "base/status.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_state.h"
 #include "run/server_private.h"
 
 static bool told(const struct settings *s, unsigned setting)

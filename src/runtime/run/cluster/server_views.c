@@ -1,4 +1,4 @@
-#include "run/server_views.h"
+#include "run/cluster/server_views.h"
 
 #include <stdlib.h>
 

@@ -1,11 +1,11 @@
-/* The cluster as the driver sees it (cluster/cluster_view.h), to all who act by it: each shard, on
- * its thread; what SELECT n means; and the cold tier, which may forget the rows of dropped
- * keyspaces.
+/* The cluster as the driver sees it (cluster/view/cluster_view.h), to all who act by it: each
+ * shard, on its thread; what SELECT n means; and the cold tier, which may forget the rows of
+ * dropped keyspaces.
  */
 #pragma once
 
-#include "cluster/cluster_view.h"
-#include "run/shard_thread.h"
+#include "cluster/view/cluster_view.h"
+#include "run/shard/shard_thread.h"
 
 struct server_views;
 

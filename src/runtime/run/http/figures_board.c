@@ -1,4 +1,4 @@
-#include "run/figures_board.h"
+#include "run/http/figures_board.h"
 
 #include <dirent.h>
 #include <stdio.h>
@@ -8,15 +8,15 @@
 #include "base/build.h"
 #include "base/check.h"
 #include "base/mem.h"
-#include "cluster/cluster_events.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/status/cluster_events.h"
+#include "cluster/status/cluster_usage.h"
 #include "command/front_state.h"
 #include "command/upkeep/history_upkeep.h"
 #include "host/disk_posix.h"
 #include "host/disk_used.h"
 #include "net/os.h"
-#include "run/busy_home.h"
-#include "run/figures_recent.h"
+#include "run/cluster/busy_home.h"
+#include "run/http/figures_recent.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
 #include "store/engine_keyspaces.h"

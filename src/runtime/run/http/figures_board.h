@@ -9,7 +9,7 @@
 #include "admin/figures.h"
 #include "base/histogram.h"
 #include "command/stats/errors.h"
-#include "run/group_figures.h"
+#include "run/cluster/group_figures.h"
 
 struct server;
 

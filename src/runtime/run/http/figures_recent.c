@@ -1,6 +1,6 @@
-#include "run/figures_recent.h"
+#include "run/http/figures_recent.h"
 
-#include "run/figures_board.h"
+#include "run/http/figures_board.h"
 
 /* Returns the increase since *before, and updates it. A decrease means CONFIG RESETSTAT. */
 static uint64_t grown(uint64_t *before, uint64_t now)

@@ -1,4 +1,4 @@
-#include "run/http_login.h"
+#include "run/http/http_login.h"
 
 #include <sodium.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Authentication for the restricted HTTP pages (run/server_http.h). They need a user with a
+/* Authentication for the restricted HTTP pages (run/http/server_http.h). They need a user with a
  * password and the right to run STATUS, whose data they show. The list of keyspaces also needs
  * KEYSPACE LIST and KEYSPACE INFO.
  *

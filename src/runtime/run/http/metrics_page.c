@@ -1,4 +1,4 @@
-#include "run/metrics_page.h"
+#include "run/http/metrics_page.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -7,17 +7,17 @@
 
 #include "base/build.h"
 #include "base/check.h"
-#include "cluster/cluster_backups.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_reshard.h"
-#include "cluster/cluster_reshard_report.h"
+#include "cluster/state/cluster_reshard.h"
+#include "cluster/status/cluster_reshard_report.h"
+#include "cluster/view/cluster_backups.h"
+#include "cluster/view/cluster_look.h"
 #include "node/refused.h"
 #include "node/sizes.h"
 #include "run/audit_log.h"
-#include "run/figures_board.h"
-#include "run/server_look.h"
+#include "run/http/figures_board.h"
+#include "run/http/server_look.h"
+#include "run/http/server_ready.h"
 #include "run/server_private.h"
-#include "run/server_ready.h"
 #include "run/server_tls.h"
 
 struct page {
@@ -633,7 +633,7 @@ static const struct {
     void (*write)(struct page *p);
 } metrics[] = {
 #define METRIC(id, type, name, labels, help) {name, #type, help, write_##id},
-#include "run/metrics.def"
+#include "run/http/metrics.def"
 };
 
 void metrics_page(struct server *server, struct buffer *out)

@@ -1,4 +1,4 @@
-#include "run/page_files.h"
+#include "run/http/page_files.h"
 
 /* CMakeLists.txt defines the directory PAGES, and recompiles this file when a page changes. */
 #define EMBED(name, file)                                                                       \

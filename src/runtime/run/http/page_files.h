@@ -1,4 +1,4 @@
-/* The files of the status page (src/run/pages), embedded in the binary. */
+/* The files of the status page (src/runtime/run/http/pages), embedded in the binary. */
 #pragma once
 
 #include <stdint.h>

@@ -1,16 +1,16 @@
-#include "run/server_http.h"
+#include "run/http/server_http.h"
 
 #include "base/check.h"
 #include "base/logger.h"
-#include "run/figures_board.h"
-#include "run/http_login.h"
-#include "run/metrics_page.h"
-#include "run/page_files.h"
-#include "run/server_look.h"
+#include "run/http/figures_board.h"
+#include "run/http/http_login.h"
+#include "run/http/metrics_page.h"
+#include "run/http/page_files.h"
+#include "run/http/server_look.h"
+#include "run/http/server_ready.h"
+#include "run/http/status_page.h"
 #include "run/server_private.h"
-#include "run/server_ready.h"
 #include "run/server_tls.h"
-#include "run/status_page.h"
 
 static void say(struct http_answer *a, unsigned status, const char *text)
 {

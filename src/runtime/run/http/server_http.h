@@ -1,7 +1,7 @@
 /* The HTTP pages, served if the setting http-address is not empty. Probes are public. Other pages
- * need a local request, or TLS and a login (run/http_login.h). A request is local if it comes over
- * a loopback address and names a loopback host. That keeps other web sites in a local browser from
- * reading the pages. */
+ * need a local request, or TLS and a login (run/http/http_login.h). A request is local if it comes
+ * over a loopback address and names a loopback host. That keeps other web sites in a local browser
+ * from reading the pages. */
 #pragma once
 
 #include "net/http.h"

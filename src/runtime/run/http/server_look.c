@@ -1,8 +1,8 @@
-#include "run/server_look.h"
+#include "run/http/server_look.h"
 
 #include <time.h>
 
-#include "cluster/cluster_isolated.h"
+#include "cluster/status/cluster_isolated.h"
 #include "net/os.h"
 #include "run/server_private.h"
 

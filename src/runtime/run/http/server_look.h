@@ -2,7 +2,7 @@
  * shard. Leaders are taken from the shards' last reports. */
 #pragma once
 
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 
 struct server;
 
@@ -17,5 +17,6 @@ void server_look_begin(struct server *server, struct server_look *ret_look); /* 
 void server_look_end(struct server_look *look);
 
 /* Returns true, with the reason, if this node has no link to any live member
- * (cluster/cluster_isolated.h). False on a standalone node. Cheap enough for probes. Any thread. */
+ * (cluster/status/cluster_isolated.h). False on a standalone node. Cheap enough for probes. Any
+ * thread. */
 bool server_look_isolated(struct server *server, char ret_why[CLUSTER_REASON_BYTES]);

@@ -1,11 +1,11 @@
-#include "run/server_ready.h"
+#include "run/http/server_ready.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "base/plural.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_serving.h"
+#include "cluster/status/cluster_serving.h"
+#include "cluster/view/cluster_look.h"
 #include "net/os.h"
 #include "run/server_private.h"
 

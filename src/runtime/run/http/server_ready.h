@@ -4,8 +4,9 @@
  *            would not fix it.
  *   ready    the node has loaded its data, is a member of its cluster, and each of its replicas
  *            has caught up once. It stays ready until shutdown, whatever happens to the cluster.
- *   serving  it is alive, has its data, is a member, and serves now (cluster/cluster_serving.h). It
- *            need not be ready: after a restart, one partition that is down prevents readiness. */
+ *   serving  it is alive, has its data, is a member, and serves now
+ * (cluster/status/cluster_serving.h). It need not be ready: after a restart, one partition that is
+ * down prevents readiness. */
 #pragma once
 
 #include <stdbool.h>

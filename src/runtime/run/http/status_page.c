@@ -1,4 +1,4 @@
-#include "run/status_page.h"
+#include "run/http/status_page.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -7,20 +7,20 @@
 #include "base/json_text.h"
 #include "base/mem.h"
 #include "base/utf8.h"
-#include "cluster/cluster_events.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_numbers.h"
-#include "cluster/cluster_report.h"
-#include "cluster/cluster_setting.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/state/cluster_setting.h"
+#include "cluster/status/cluster_events.h"
+#include "cluster/status/cluster_report.h"
+#include "cluster/status/cluster_usage.h"
+#include "cluster/view/cluster_look.h"
 #include "net/os.h"
 #include "node/flush_events.h"
 #include "node/sizes.h"
-#include "run/figures_board.h"
-#include "run/figures_recent.h"
-#include "run/server_look.h"
+#include "run/http/figures_board.h"
+#include "run/http/figures_recent.h"
+#include "run/http/server_look.h"
+#include "run/http/server_ready.h"
 #include "run/server_private.h"
-#include "run/server_ready.h"
 #include "wire/resp_json.h"
 
 #define PIECES_MAX 8

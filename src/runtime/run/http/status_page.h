@@ -1,6 +1,6 @@
-/* /status.json: the state of the cluster and this node, for the status page (src/run/pages) and for
- * programs. Health is assessed as in `torc status`. `cluster` and `moves` are the replies of
- * CLUSTER STATUS and CLUSTER MOVES. */
+/* /status.json: the state of the cluster and this node, for the status page
+ * (src/runtime/run/http/pages) and for programs. Health is assessed as in `torc status`. `cluster`
+ * and `moves` are the replies of CLUSTER STATUS and CLUSTER MOVES. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "run/conn.h"
+#include "run/shard/conn.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -21,8 +21,8 @@
 #include "net/loop.h"
 #include "net/peers.h"
 #include "node/config.h"
-#include "run/peer_gone.h"
-#include "run/shard_thread.h"
+#include "run/shard/peer_gone.h"
+#include "run/shard/shard_thread.h"
 #include "tls/tls.h"
 
 #define CONN_PIECES      16 /* of one writev */

@@ -37,7 +37,7 @@ struct conn_set {
 
 void conn_set_init(struct conn_set *set);
 
-/* How far somebody else has spoken with a client (run/stand_in.h). */
+/* How far somebody else has spoken with a client (run/shard/stand_in.h). */
 struct conn_talk {
     bool authenticated;
     uint8_t protocol;   /* 2 or 3; 0: nobody has spoken with it, and it may begin with TLS */

@@ -1,4 +1,4 @@
-#include "run/conn_tls.h"
+#include "run/shard/conn_tls.h"
 
 #include "base/check.h"
 #include "base/logger.h"

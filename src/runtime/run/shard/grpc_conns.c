@@ -1,4 +1,4 @@
-#include "run/grpc_conns.h"
+#include "run/shard/grpc_conns.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 #include "net/os.h"
 #include "net/peer_address.h"
 #include "net/peers.h"
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 #include "tls/tls.h"
 
 #define INPUT_BYTES       (64u << 10)  /* read per connection and turn */

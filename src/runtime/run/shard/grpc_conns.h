@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "node/config.h"
 
 struct disk;

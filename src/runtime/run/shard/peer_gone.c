@@ -1,4 +1,4 @@
-#include "run/peer_gone.h"
+#include "run/shard/peer_gone.h"
 
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>

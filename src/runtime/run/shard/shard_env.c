@@ -1,4 +1,4 @@
-#include "run/shard_env.h"
+#include "run/shard/shard_env.h"
 
 #include <time.h>
 
@@ -6,7 +6,7 @@
 #include "net/os.h"
 #include "net/peers.h"
 #include "node/shard_loan.h"
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 
 #define LATCH_KEEP_US   200     /* how long a thread keeps a latch that another waits for */
 #define LARGE_RECORD_US 2000000 /* to write a large record, and a new segment of the log */

@@ -1,10 +1,10 @@
-#include "run/shard_groups.h"
+#include "run/shard/shard_groups.h"
 
 #include "base/hlc.h"
 #include "base/status.h"
 #include "group/quorums.h"
 #include "host/committer.h"
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 
 #define CUT_US  500000  /* what the log is kept for is asked so often */
 #define LOOK_US 1000000 /* leaders and the groups' time likewise */

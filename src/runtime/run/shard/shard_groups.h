@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "cluster/cluster.h"
+#include "cluster/driver/cluster.h"
 #include "group/groups.h"
 
 struct shard_thread;

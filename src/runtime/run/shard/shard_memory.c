@@ -1,7 +1,7 @@
-#include "run/shard_memory.h"
+#include "run/shard/shard_memory.h"
 
 #include "base/logger.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/atomic/eval.h"
 #include "command/front_state.h"
 #include "command/pubsub/pubsub.h"
@@ -9,9 +9,9 @@
 #include "node/config.h"
 #include "node/large.h"
 #include "route/reach.h"
-#include "route/txn_hints.h"
+#include "route/txn/txn_hints.h"
 #include "run/server_private.h"
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 #include "store/engine_tally.h"
 
 #define WARN_EVERY_US   60000000

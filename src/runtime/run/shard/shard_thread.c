@@ -1,4 +1,4 @@
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 
 #include <errno.h>
 #include <semaphore.h>
@@ -12,7 +12,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/front.h"
 #include "host/committer.h"
 #include "net/os.h"
@@ -20,7 +20,7 @@
 #include "net/thread.h"
 #include "node/shard_loan.h"
 #include "node/timing.h"
-#include "run/shard_env.h"
+#include "run/shard/shard_env.h"
 
 #define TASKS_MAX           65536  /* in a mailbox; beyond, the sender parks its client */
 #define FRAMES_MAX          65536  /* from peers, beside their limit in bytes; beyond, lost */

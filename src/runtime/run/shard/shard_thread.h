@@ -22,12 +22,12 @@
 #include "node/busy.h"
 #include "node/env.h"
 #include "node/node.h"
-#include "run/conn.h"
-#include "run/conn_tls.h"
-#include "run/grpc_conns.h"
-#include "run/shard_groups.h"
-#include "run/shard_memory.h"
-#include "run/sync_gather.h"
+#include "run/shard/conn.h"
+#include "run/shard/conn_tls.h"
+#include "run/shard/grpc_conns.h"
+#include "run/shard/shard_groups.h"
+#include "run/shard/shard_memory.h"
+#include "run/shard/sync_gather.h"
 
 #define LISTENERS_MAX 16
 

@@ -1,4 +1,4 @@
-#include "run/stand_in.h"
+#include "run/shard/stand_in.h"
 
 #include <errno.h>
 #include <poll.h>
@@ -10,7 +10,7 @@
 
 #include "base/logger.h"
 #include "base/mem.h"
-#include "run/conn_tls.h"
+#include "run/shard/conn_tls.h"
 #include "tls/tls.h"
 #include "wire/reply.h"
 #include "wire/resp.h"

@@ -19,7 +19,7 @@
 
 #include "base/slice.h"
 #include "node/config.h"
-#include "run/conn.h"
+#include "run/shard/conn.h"
 
 #define STAND_IN_CLIENTS_MAX   64
 #define STAND_IN_REQUEST_BYTES (64u << 10) /* a longer request is refused unread */

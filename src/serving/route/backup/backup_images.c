@@ -1,15 +1,15 @@
-#include "route/backup_images.h"
+#include "route/backup/backup_images.h"
 
 #include <stdlib.h>
 
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/front_state.h"
 #include "command/pending.h"
 #include "group/groups.h"
-#include "route/backup_rows.h"
+#include "route/backup/backup_rows.h"
 #include "store/engine_image.h"
 
 #define LOOKED_BYTES_MAX (16u << 20) /* row bytes scanned for one page */

@@ -15,15 +15,15 @@
  * written after them. So the next backup need not read all rows. This state is local to the node,
  * and is lost on restart.
  *
- * A backup ignores the rows of an incarnation that is being filled (route/reshard.h). After the
- * switch the next one needs them, although they have not changed. So each image has a `layout`
+ * A backup ignores the rows of an incarnation that is being filled (route/reshard/reshard.h). After
+ * the switch the next one needs them, although they have not changed. So each image has a `layout`
  * that a switch changes, and only an image of the same layout can be its base. */
 #pragma once
 
 #include <stdint.h>
 
 #include "call/call.h"
-#include "route/backup_rows.h"
+#include "route/backup/backup_rows.h"
 
 #define BACKUP_CLAIM_US   (UINT64_C(120) * 1000000)
 #define BACKUP_IDLE_US    (UINT64_C(1800) * 1000000)

@@ -1,18 +1,18 @@
-#include "route/backup_places.h"
+#include "route/backup/backup_places.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/mem.h"
-#include "cluster/cluster_health.h"
-#include "cluster/cluster_look.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
+#include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_look.h"
 #include "replica/dots.h"
 #include "ring/slot.h"
+#include "route/backup/serve_backup.h"
 #include "route/reach.h"
 #include "route/route.h"
-#include "route/serve_backup.h"
 
 #define HEAD_BYTES (1 + 8) /* an answer starts with outcome and node id */
 

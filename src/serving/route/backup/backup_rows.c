@@ -1,4 +1,4 @@
-#include "route/backup_rows.h"
+#include "route/backup/backup_rows.h"
 
 #include <stdlib.h>
 

@@ -1,18 +1,18 @@
-#include "route/serve_backup.h"
+#include "route/backup/serve_backup.h"
 
 #include <stdlib.h>
 
 #include "base/codec.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 #include "group/quorums.h"
 #include "machine/machine_bytes.h"
 #include "node/timing.h"
-#include "route/backup_images.h"
-#include "route/backup_places.h"
-#include "route/serve_private.h"
-#include "route/serve_quorum.h"
+#include "route/backup/backup_images.h"
+#include "route/backup/backup_places.h"
+#include "route/serve/serve_private.h"
+#include "route/serve/serve_quorum.h"
 
 struct still {             /* a replica whose writes are paused for a backup */
     struct list_node link; /* in reach.stills */

@@ -7,16 +7,17 @@
  *          has confirmed that this node was still the leader
  *   DROP   resumes writes, and frees the image
  *
- * In a keyspace of MODE quorum each owner is asked (route/backup_places.h). New writes wait, and
- * those that it is coordinating finish first. From IMAGE on it accepts no writes from other owners.
+ * In a keyspace of MODE quorum each owner is asked (route/backup/backup_places.h). New writes wait,
+ * and those that it is coordinating finish first. From IMAGE on it accepts no writes from other
+ * owners.
  *
  * A local timer ends the hold after serve_backup_hold_us(), even if the coordinator fails. Writes
  * that waited for one hold start before the next hold does.
  *
  * A request, after the head of machine/machine.h: u8 step | u64 id | u32 the latest keyspace
- * incarnation that the coordinator knows | u64 the image's layout (route/backup_images.h). Older
- * builds omit the last one or two. An answer: u64 node | for a quorum owner, the writes that it has
- * seen (replica/dots.h). */
+ * incarnation that the coordinator knows | u64 the image's layout (route/backup/backup_images.h).
+ * Older builds omit the last one or two. An answer: u64 node | for a quorum owner, the writes that
+ * it has seen (replica/dots.h). */
 #pragma once
 
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "route/lane.h"
+#include "route/lane/lane.h"
 
 #include <stdlib.h>
 
@@ -10,13 +10,13 @@
 #include "group/group_large.h"
 #include "group/group_weight.h"
 #include "node/timing.h"
-#include "route/lane_batch.h"
-#include "route/lane_keys.h"
-#include "route/lane_txn.h"
-#include "route/script_nodes.h"
-#include "route/serve_private.h"
-#include "route/serve_quorum.h"
-#include "route/serve_weight.h"
+#include "route/lane/lane_batch.h"
+#include "route/lane/lane_keys.h"
+#include "route/lane/lane_txn.h"
+#include "route/nodes/script_nodes.h"
+#include "route/serve/serve_private.h"
+#include "route/serve/serve_quorum.h"
+#include "route/serve/serve_weight.h"
 #include "route/types_switch.h"
 #include "store/overlay.h"
 

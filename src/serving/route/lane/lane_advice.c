@@ -1,7 +1,7 @@
-#include "route/lane_advice.h"
+#include "route/lane/lane_advice.h"
 
 #include "base/logger.h"
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 #include "ring/slot.h"
 #include "route/reach.h"
 

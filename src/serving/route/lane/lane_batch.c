@@ -1,4 +1,4 @@
-#include "route/lane_batch.h"
+#include "route/lane/lane_batch.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,9 +13,9 @@
 #include "machine/machine_history.h"
 #include "machine/machine_writes.h"
 #include "machine/requests.h"
-#include "route/lane_keys.h"
+#include "route/lane/lane_keys.h"
 #include "route/reach.h"
-#include "route/txn.h"
+#include "route/txn/txn.h"
 #include "route/types_switch.h"
 
 /* A key's largest overhead in the command, beyond its name and value: in MACHINE_ROWS, and as SET.

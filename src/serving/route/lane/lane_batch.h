@@ -14,8 +14,8 @@
 
 #include "command/reserve.h"
 #include "machine/machine_txn.h"
-#include "route/lane_patches.h"
-#include "route/lane_request.h"
+#include "route/lane/lane_patches.h"
+#include "route/lane/lane_request.h"
 #include "route/run_limits.h"
 
 #define LANE_BATCH_BYTES (1u << 20) /* a batch closes at this size of writes or of replies */

@@ -1,11 +1,11 @@
-#include "route/lane_keys.h"
+#include "route/lane/lane_keys.h"
 
 #include <stdlib.h>
 
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "machine/machine_gate.h"
-#include "route/serve_private.h"
+#include "route/serve/serve_private.h"
 
 struct lane_keys {
     struct key_list *lists;

@@ -1,10 +1,10 @@
-#include "route/lane_patches.h"
+#include "route/lane/lane_patches.h"
 
 #include "base/number.h"
 #include "base/planted.h"
 #include "command/front_state.h"
 #include "machine/machine_writes.h"
-#include "route/lane_batch.h"
+#include "route/lane/lane_batch.h"
 
 #define RUN_BYTES 48 /* the overhead of a SETRANGE or a splice, beyond the key and the bytes */
 

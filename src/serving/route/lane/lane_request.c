@@ -1,4 +1,4 @@
-#include "route/lane_request.h"
+#include "route/lane/lane_request.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "route/lane_txn.h"
+#include "route/lane/lane_txn.h"
 
 #include <stdlib.h>
 
@@ -6,10 +6,10 @@
 #include "call/history.h"
 #include "command/blocking/blocking_numbers.h"
 #include "ring/slot.h"
-#include "route/lane_request.h"
-#include "route/serve_private.h"
-#include "route/txn.h"
-#include "route/txn_overlay.h"
+#include "route/lane/lane_request.h"
+#include "route/serve/serve_private.h"
+#include "route/txn/txn.h"
+#include "route/txn/txn_overlay.h"
 
 struct lane_txn {
     struct front *front;

@@ -1,4 +1,4 @@
-#include "route/census.h"
+#include "route/nodes/census.h"
 
 #include "base/codec.h"
 #include "base/mem.h"

@@ -1,4 +1,5 @@
-/* Questions about the clients and subscribers of the other nodes, each a survey (route/survey.h).
+/* Questions about the clients and subscribers of the other nodes, each a survey
+ * (route/nodes/survey.h).
  *
  * PUBSUB NUMSUB always sums all nodes, because programs use it to count their peers. The other
  * questions serve `redis-mode standalone`, and need WIRE_FEATURE_CENSUS; TOP needs its own feature.
@@ -19,7 +20,7 @@
 #include <stdint.h>
 
 #include "command/relay_ops.h"
-#include "route/survey.h"
+#include "route/nodes/survey.h"
 
 #define CENSUS_FORMAT_ASK        2
 #define CENSUS_FORMAT_ANSWER     3

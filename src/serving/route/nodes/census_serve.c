@@ -1,4 +1,4 @@
-/* Answers the questions of route/census.h. A malformed question gets no answer. */
+/* Answers the questions of route/nodes/census.h. A malformed question gets no answer. */
 #include <stdlib.h>
 
 #include "base/codec.h"
@@ -6,7 +6,7 @@
 #include "command/front_state.h"
 #include "command/pubsub/pubsub.h"
 #include "group/groups.h"
-#include "route/census.h"
+#include "route/nodes/census.h"
 #include "wire/message.h"
 
 struct asker {

@@ -1,6 +1,6 @@
-#include "route/libraries_lease.h"
+#include "route/nodes/libraries_lease.h"
 
-#include "cluster/cluster_libraries.h"
+#include "cluster/state/cluster_libraries.h"
 #include "group/groups.h"
 #include "node/timing.h"
 #include "route/reach.h"

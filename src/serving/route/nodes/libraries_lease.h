@@ -11,7 +11,7 @@
  * the libraries (lane_request.h). Nothing is sent while nobody uses functions. */
 #pragma once
 
-#include "cluster/cluster_command.h"
+#include "cluster/state/cluster_command.h"
 
 #define LIBRARIES_LEASE_US 1000000
 

@@ -1,4 +1,4 @@
-#include "route/pubsub_backlog.h"
+#include "route/nodes/pubsub_backlog.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "command/pubsub/pubsub.h"
 #include "node/shares.h"
-#include "route/pubsub_nodes.h"
+#include "route/nodes/pubsub_nodes.h"
 #include "route/reach.h"
 
 #define CLOCK_EACH 64  /* messages between two clock reads */

@@ -17,7 +17,7 @@ struct reach;
 
 /* Whether any messages are waiting. If so, new ones must queue behind them. */
 bool pubsub_backlog_any(const struct front *f);
-/* Copies messages laid out as in route/pubsub_nodes.h, without the format byte. */
+/* Copies messages laid out as in route/nodes/pubsub_nodes.h, without the format byte. */
 void pubsub_backlog_add(struct front *f, struct slice messages);
 void pubsub_backlog_turn_end(struct front *f);
 void pubsub_backlog_free(struct reach *r);

@@ -1,8 +1,8 @@
-#include "route/pubsub_idle.h"
+#include "route/nodes/pubsub_idle.h"
 
 #include "command/pubsub/pubsub.h"
 #include "group/groups.h"
-#include "route/pubsub_nodes.h"
+#include "route/nodes/pubsub_nodes.h"
 #include "route/reach.h"
 #include "wire/message.h"
 

@@ -5,8 +5,8 @@
  * (net/peer_link.h), which drops messages when full. When publishing turns follow each other
  * quickly, those within 0.5 ms share one message. The receiver delivers the contents as if they
  * were published locally. So a subscription is local to its node, and needs no consensus. Bursts
- * wait in route/pubsub_backlog.h. Members without subscribers get several turns' messages in one
- * (route/pubsub_idle.h).
+ * wait in route/nodes/pubsub_backlog.h. Members without subscribers get several turns' messages in
+ * one (route/nodes/pubsub_idle.h).
  *
  * One connection's messages stay in order: they go from one shard over one link to one shard.
  * Nothing is sent twice; messages on a link that breaks are lost.
@@ -16,7 +16,7 @@
  *   u8 format 1, then for each message
  *   u8 kind (enum topic_kind) | u32 length | channel | u32 length | message
  *
- * Other formats are described in route/census.h and route/pubsub_idle.h. */
+ * Other formats are described in route/nodes/census.h and route/nodes/pubsub_idle.h. */
 #pragma once
 
 #include <stdbool.h>
@@ -31,7 +31,7 @@ struct reach;
 void pubsub_nodes_add(struct front *f, uint8_t kind, struct slice channel, struct slice message);
 void pubsub_nodes_turn_end(struct front *f);
 void pubsub_nodes_free(struct reach *r);
-/* Sends a body to the idle members (route/pubsub_idle.h) if `idle`, otherwise to the rest.
+/* Sends a body to the idle members (route/nodes/pubsub_idle.h) if `idle`, otherwise to the rest.
  * `messages` is the number of messages in it. */
 void pubsub_nodes_send(struct front *f, struct slice body, unsigned messages, bool idle);
 void pubsub_nodes_take(struct front *f, uint64_t from, struct slice body);

@@ -1,4 +1,4 @@
-#include "route/script_nodes.h"
+#include "route/nodes/script_nodes.h"
 
 #include <stdlib.h>
 
@@ -6,8 +6,8 @@
 #include "command/atomic/eval.h"
 #include "command/pending.h"
 #include "group/groups.h"
+#include "route/nodes/survey.h"
 #include "route/reach.h"
-#include "route/survey.h"
 #include "wire/message.h"
 
 struct asked { /* stored in call.state */

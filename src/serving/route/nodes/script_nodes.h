@@ -2,7 +2,7 @@
  *
  * SCRIPT LOAD and SCRIPT FLUSH reply once the other members have run them too, and SCRIPT EXISTS
  * once they have answered. If this shard lacks the text for an EVALSHA, it first asks the other
- * shards and members. Each of these is a survey (route/survey.h) that does not wait for mute
+ * shards and members. Each of these is a survey (route/nodes/survey.h) that does not wait for mute
  * members. So a member may miss a text, which EVALSHA then fetches.
  *
  * Not guaranteed: that a text is gone everywhere after SCRIPT FLUSH. A member that was unreachable

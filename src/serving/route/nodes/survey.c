@@ -1,4 +1,4 @@
-#include "route/survey.h"
+#include "route/nodes/survey.h"
 
 #include "command/client_id.h"
 #include "group/groups.h"

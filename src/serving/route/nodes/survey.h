@@ -1,5 +1,5 @@
 /* Sends one question to the other members, and waits for their answers. The caller makes the
- * message and reads the answers: route/script_nodes.h, route/census.h.
+ * message and reads the answers: route/nodes/script_nodes.h, route/nodes/census.h.
  *
  * Each connected member is asked once. It is awaited until it answers, its link breaks, or
  * SURVEY_WAIT_US have passed and it is not busy (route/excuse.h). After such a timeout the member

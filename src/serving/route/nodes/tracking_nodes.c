@@ -1,4 +1,4 @@
-#include "route/tracking_nodes.h"
+#include "route/nodes/tracking_nodes.h"
 
 #include <stdlib.h>
 

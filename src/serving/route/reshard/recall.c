@@ -1,4 +1,4 @@
-#include "route/recall.h"
+#include "route/reshard/recall.h"
 
 #include "base/planted.h"
 #include "machine/requests.h"

@@ -1,9 +1,9 @@
-#include "route/reroute.h"
+#include "route/reshard/reroute.h"
 
 #include "base/planted.h"
 #include "machine/machine_item.h"
-#include "route/lane_txn.h"
-#include "route/recall.h"
+#include "route/lane/lane_txn.h"
+#include "route/reshard/recall.h"
 #include "route/route_private.h"
 
 #define CROSSING_REPLY(name) "-CROSSPARTITION " name " takes keys of one partition and database\r\n"

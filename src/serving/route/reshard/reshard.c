@@ -1,6 +1,6 @@
 /* step() does all that can be done without waiting. Callbacks record their result, and ask for the
  * next step. */
-#include "route/reshard.h"
+#include "route/reshard/reshard.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -8,15 +8,15 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/planted.h"
-#include "cluster/cluster.h"
-#include "cluster/cluster_look.h"
+#include "cluster/driver/cluster.h"
+#include "cluster/view/cluster_look.h"
 #include "command/upkeep/sweep.h"
 #include "group/groups.h"
 #include "machine/machine_gate.h"
 #include "node/timing.h"
 #include "route/reach.h"
 #include "route/request.h"
-#include "route/reshard_copy.h"
+#include "route/reshard/reshard_copy.h"
 #include "route/retire.h"
 #include "store/cold_rows.h"
 #include "wire/version.h"

@@ -8,7 +8,7 @@
  *   spread   J, former home    sealed, then closed  J
  *
  *   1. The operator's command proposes BEGIN, and the home's leader CLAIMs the attempt
- *      (cluster/cluster_reshard.h).
+ *      (cluster/state/cluster_reshard.h).
  *   2. The leader copies I, and then what was written meanwhile (reshard_copy.h). The rows travel
  *      in pages (reshard_pages.h).
  *   3. When little is left, it rehearses step 5 with empty pages. So idle groups wake up, and slow

@@ -1,4 +1,4 @@
-#include "route/reshard_copy.h"
+#include "route/reshard/reshard_copy.h"
 
 #include <sodium/crypto_hash_sha256.h>
 #include <stdlib.h>

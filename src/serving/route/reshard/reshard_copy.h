@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "route/reshard_noted.h"
+#include "route/reshard/reshard_noted.h"
 
 struct reshard_copy;
 

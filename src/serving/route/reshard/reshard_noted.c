@@ -1,4 +1,4 @@
-#include "route/reshard_noted.h"
+#include "route/reshard/reshard_noted.h"
 
 #include "base/map.h"
 #include "base/planted.h"

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "node/shard.h"
-#include "route/reshard_pages.h"
+#include "route/reshard/reshard_pages.h"
 
 struct reshard_noted {
     struct reshard_owner *owner;

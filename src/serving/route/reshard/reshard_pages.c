@@ -1,4 +1,4 @@
-#include "route/reshard_pages.h"
+#include "route/reshard/reshard_pages.h"
 
 #include <stdlib.h>
 

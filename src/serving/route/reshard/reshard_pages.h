@@ -5,7 +5,7 @@
  * page is sent again until it is applied. */
 #pragma once
 
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_reshard.h"
 #include "machine/machine_reshard.h"
 
 struct front;

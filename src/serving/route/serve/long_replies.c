@@ -1,12 +1,12 @@
-#include "route/long_replies.h"
+#include "route/serve/long_replies.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "command/blocking/blocking_numbers.h"
-#include "route/lane_request.h"
+#include "route/lane/lane_request.h"
 #include "route/reach.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 
 struct long_reply {
     struct list_node link; /* in long_replies.by_age */

@@ -1,4 +1,4 @@
-#include "route/serve.h"
+#include "route/serve/serve.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,17 +15,17 @@
 #include "machine/machine_bytes.h"
 #include "machine/machine_item.h"
 #include "machine/machine_reshard.h"
+#include "route/backup/serve_backup.h"
 #include "route/excuse.h"
-#include "route/lane_keys.h"
-#include "route/lane_request.h"
-#include "route/long_replies.h"
-#include "route/reshard.h"
-#include "route/serve_backup.h"
-#include "route/serve_private.h"
-#include "route/serve_quorum.h"
-#include "route/serve_wait.h"
-#include "route/serve_weight.h"
-#include "route/txn.h"
+#include "route/lane/lane_keys.h"
+#include "route/lane/lane_request.h"
+#include "route/reshard/reshard.h"
+#include "route/serve/long_replies.h"
+#include "route/serve/serve_private.h"
+#include "route/serve/serve_quorum.h"
+#include "route/serve/serve_wait.h"
+#include "route/serve/serve_weight.h"
+#include "route/txn/txn.h"
 #include "route/wait_bytes.h"
 #include "store/engine_limit.h"
 

@@ -25,7 +25,7 @@
 #include "group/group.h"
 #include "machine/machine_txn.h"
 #include "node/env.h"
-#include "route/lane.h"
+#include "route/lane/lane.h"
 #include "route/request.h"
 #include "store/cold_rows.h"
 

@@ -3,9 +3,9 @@
 #include "base/planted.h"
 #include "command/front_state.h"
 #include "route/excuse.h"
-#include "route/lane_request.h"
-#include "route/serve_private.h"
-#include "route/serve_quorum.h"
+#include "route/lane/lane_request.h"
+#include "route/serve/serve_private.h"
+#include "route/serve/serve_quorum.h"
 
 /* --- returning to the sender --- */
 

@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "call/history_read.h"
 #include "machine/machine_history.h"
-#include "route/serve_private.h"
+#include "route/serve/serve_private.h"
 
 struct item_changes {
     struct history_read read;

@@ -3,8 +3,8 @@
 #include "group/group_heal.h"
 #include "machine/machine_gate.h"
 #include "machine/machine_reshard.h"
-#include "route/serve_private.h"
-#include "route/serve_quorum.h"
+#include "route/serve/serve_private.h"
+#include "route/serve/serve_quorum.h"
 #include "wire/version.h"
 
 #define CREATED_US 100000 /* the longest wait for the replica to be created */

@@ -18,7 +18,7 @@
 #include "command/reserve.h"
 #include "machine/machine.h"
 #include "route/reach.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 #include "store/cold_keys.h"
 
 #define SERVE_BEHIND_TEXT "BEHIND this node's replica has not yet seen what the token names"

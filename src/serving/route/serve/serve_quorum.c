@@ -1,4 +1,4 @@
-#include "route/serve_quorum.h"
+#include "route/serve/serve_quorum.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "base/plural.h"
 #include "base/status.h"
 #include "call/strong.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "command/admit.h"
 #include "command/fetch.h"
 #include "group/quorums.h"

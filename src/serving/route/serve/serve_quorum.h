@@ -4,7 +4,7 @@
  * stronger guarantees are refused earlier (call/strong.h). */
 #pragma once
 
-#include "route/serve_private.h"
+#include "route/serve/serve_private.h"
 
 struct quorum;
 struct replica_reach;
@@ -26,8 +26,8 @@ void serve_quorum_free(struct serve_item *i);
 unsigned serve_need(const struct serve_item *i, uint32_t keyspace, uint32_t incarnation,
                     bool write);
 
-/* Converts `need` for src/replica. It becomes REPLICA_MAJORITY or REPLICA_ALL where those apply, so
- * that it keeps its meaning while the number of replicas changes. */
+/* Converts `need` for src/protocols/replica. It becomes REPLICA_MAJORITY or REPLICA_ALL where those
+ * apply, so that it keeps its meaning while the number of replicas changes. */
 unsigned serve_asks(const struct serve_item *i, unsigned need);
 
 /* Starts the item and returns true if it concerns the whole partition (serve_whole.c). */

@@ -2,9 +2,9 @@
  * check. */
 #include "base/buffer.h"
 #include "base/plural.h"
-#include "cluster/cluster_flushes.h"
+#include "cluster/state/cluster_flushes.h"
 #include "group/quorums.h"
-#include "route/serve_quorum.h"
+#include "route/serve/serve_quorum.h"
 
 void serve_refuse(struct serve_item *i, const char *text)
 {

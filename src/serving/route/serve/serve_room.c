@@ -4,7 +4,7 @@
  * only for what drains by itself: loaded rows, other batches' results, and the link to its sender.
  * It does not wait while it holds results back, so batches never wait for each other. Nor does a
  * transaction that has locks wait for other batches. */
-#include "route/serve_private.h"
+#include "route/serve/serve_private.h"
 #include "wire/version.h"
 
 #define LINK_PART       8 /* of the budget */

@@ -11,7 +11,7 @@
 #include "command/scan/scan_cursors.h"
 #include "command/scan/scatter.h"
 #include "group/quorums.h"
-#include "route/serve_private.h"
+#include "route/serve/serve_private.h"
 #include "store/engine_page.h"
 #include "store/engine_tally.h"
 

@@ -1,10 +1,10 @@
-#include "route/serve_wait.h"
+#include "route/serve/serve_wait.h"
 
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "route/serve_private.h"
-#include "route/serve_quorum.h"
+#include "route/serve/serve_private.h"
+#include "route/serve/serve_quorum.h"
 #include "route/wait_bytes.h"
 
 struct item_wait {

@@ -1,11 +1,11 @@
-#include "route/serve_weight.h"
+#include "route/serve/serve_weight.h"
 
 #include "command/fetch.h"
 #include "group/group_weight.h"
 #include "machine/machine_item.h"
-#include "route/serve_private.h"
-#include "route/serve_quorum.h"
-#include "route/txn.h"
+#include "route/serve/serve_private.h"
+#include "route/serve/serve_quorum.h"
+#include "route/txn/txn.h"
 #include "store/engine_limit.h"
 
 /* After so many fetches a key is weighed unread. Then a leader that can't read it stops when it

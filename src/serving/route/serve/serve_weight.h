@@ -9,7 +9,7 @@
 #pragma once
 
 #include "machine/machine_weight.h"
-#include "route/serve.h"
+#include "route/serve/serve.h"
 
 /* Returns false if the item waits or has ended. Else the caller frees ret_weight->weight. */
 bool serve_weigh(struct serve_item *i, struct group *g, struct machine_weight *ret_weight);

@@ -16,7 +16,7 @@
 #include "machine/machine_bytes.h"
 #include "node/timing.h"
 #include "replica/lost.h"
-#include "route/serve_quorum.h"
+#include "route/serve/serve_quorum.h"
 
 void serve_outcome(struct serve_item *i, enum machine_outcome outcome)
 {

@@ -1,5 +1,5 @@
 /* Ends an attempt of a transaction: with its outcome, with an error, or with another attempt. */
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #include "node/timing.h"
 #include "route/reach.h"
 #include "route/route_target.h"
-#include "route/txn_tail.h"
+#include "route/txn/txn_tail.h"
 #include "store/overlay.h"
 
 #define PAUSE_US        2000 /* before another try, times the tries so far */

@@ -1,6 +1,6 @@
-#include "route/txn_clock.h"
+#include "route/txn/txn_clock.h"
 
-#include "route/txn_overlay.h"
+#include "route/txn/txn_overlay.h"
 
 #define ABSENT_ROUNDS_MAX 2
 

@@ -1,10 +1,10 @@
 /* Decides a transaction whose commands have run under all their locks. */
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include "base/mem.h"
 #include "base/planted.h"
 #include "command/front_state.h"
-#include "route/txn_tail.h"
+#include "route/txn/txn_tail.h"
 
 /* --- the decision --- */
 

@@ -3,7 +3,7 @@
  * A step stores the next one in `then`. That runs when the route completes or the timer fires, or
  * at once if the step has set `ready`. The owner is called, or an orphan freed, only after the
  * loop. */
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include <stdlib.h>
 
@@ -12,8 +12,8 @@
 #include "command/front_state.h"
 #include "node/timing.h"
 #include "route/reach.h"
-#include "route/txn_hints.h"
-#include "route/txn_tail.h"
+#include "route/txn/txn_hints.h"
+#include "route/txn/txn_tail.h"
 
 #define YOUNG_US       100000
 #define STALL_TIMEOUTS 3

@@ -1,4 +1,4 @@
-#include "route/txn_hints.h"
+#include "route/txn/txn_hints.h"
 
 #include <stdlib.h>
 

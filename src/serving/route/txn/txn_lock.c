@@ -1,5 +1,5 @@
 /* Locks and reads the rows of a transaction, and runs its commands until they miss none. */
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include <stdio.h>
 

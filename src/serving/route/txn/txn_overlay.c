@@ -1,4 +1,4 @@
-#include "route/txn_overlay.h"
+#include "route/txn/txn_overlay.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +18,7 @@
 #include "machine/machine_item.h"
 #include "node/shares.h"
 #include "route/reach.h"
-#include "route/txn_hints.h"
+#include "route/txn/txn_hints.h"
 #include "types/nodes.h"
 
 #define NODE_BYTES_MAX       (UINT64_C(128) << 20)

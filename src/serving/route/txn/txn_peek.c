@@ -10,7 +10,7 @@
  * Keys that change all the time would starve the read. So after TRIES_MAX it takes locks like any
  * other transaction. Pipelined reads that share one fail instead, and are retried in smaller
  * groups. */
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include "base/hlc.h"
 #include "base/planted.h"

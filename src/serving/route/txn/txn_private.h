@@ -14,9 +14,9 @@
 #include "base/buffer.h"
 #include "node/env.h"
 #include "route/route.h"
-#include "route/txn.h"
-#include "route/txn_clock.h"
-#include "route/txn_overlay.h"
+#include "route/txn/txn.h"
+#include "route/txn/txn_clock.h"
+#include "route/txn/txn_overlay.h"
 
 #define TXN_PAUSE_US_MAX         40000 /* before another try */
 #define TXN_SHARED_CONFLICTS_MAX 3     /* tries that meet locks; then it locks in order, too */

@@ -23,9 +23,9 @@
 #include "route/reach.h"
 #include "route/route.h"
 #include "route/rpc.h"
-#include "route/serve.h"
-#include "route/txn.h"
-#include "route/txn_tail.h"
+#include "route/serve/serve.h"
+#include "route/txn/txn.h"
+#include "route/txn/txn_tail.h"
 #include "store/engine.h"
 
 #define PUSHES_MAX        1024

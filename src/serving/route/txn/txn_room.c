@@ -7,7 +7,7 @@
  * That is rare, because sessions reserve what recent transactions have needed before they begin. */
 #include "command/front_state.h"
 #include "route/reach.h"
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #define ROW_COPIES         4 /* as read and as written, and in an entry and its frame */
 #define EXPECTED_BYTES_MIN (1u << 20)

@@ -1,5 +1,5 @@
 /* Begins an attempt of a transaction: renews its keyspaces, and tries its commands without rows. */
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include "base/hlc.h"
 #include "base/planted.h"
@@ -7,7 +7,7 @@
 #include "command/front_state.h"
 #include "group/groups.h"
 #include "route/reach.h"
-#include "route/reroute.h"
+#include "route/reshard/reroute.h"
 
 #define LATE_SPREAD_MASK 0xfffff /* 16 ms */
 

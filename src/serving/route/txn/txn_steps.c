@@ -1,4 +1,4 @@
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include <limits.h>
 
@@ -6,7 +6,7 @@
 #include "base/planted.h"
 #include "call/weight.h"
 #include "command/front_state.h"
-#include "route/recall.h"
+#include "route/reshard/recall.h"
 
 #define ANSWER_HEADS_BYTES   (1u << 20)
 #define TENTATIVE_READ_BYTES (4u << 20)

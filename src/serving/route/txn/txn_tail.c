@@ -1,4 +1,4 @@
-#include "route/txn_tail.h"
+#include "route/txn/txn_tail.h"
 
 #include <stdlib.h>
 

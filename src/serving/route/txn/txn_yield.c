@@ -1,5 +1,5 @@
 /* Hands a script's transaction over to a lane: see txn_set_yields(). */
-#include "route/txn_private.h"
+#include "route/txn/txn_private.h"
 
 #include "command/front_state.h"
 #include "node/timing.h"

@@ -1,13 +1,14 @@
 /* A cluster for tests of the command layer: a state driven by the cluster log's own commands, a
  * view of it on each shard of a fake node, and a cluster log of which the test says how it answers.
- * Defines what src/command calls of cluster/cluster.h, so the real one is not linked. */
+ * Defines what src/commands/command calls of cluster/driver/cluster.h, so the real one is not
+ * linked. */
 #pragma once
 
 #include <stdio.h>
 
-#include "cluster/cluster.h"
-#include "cluster/cluster_next.h"
-#include "cluster/cluster_spread.h"
+#include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_spread.h"
+#include "cluster/state/cluster_next.h"
 #include "handlers/fake_fixture.h"
 
 #define FAKE_SELF     UINT64_C(0x1111000000000001)

@@ -1,6 +1,6 @@
 /* Groups for tests of the command layer, as fake_engine.h is an engine: what commands ask of them,
- * answered from plain fields. Defines all of group/group.h and groups.h that src/command calls, so
- * the real ones are not linked. */
+ * answered from plain fields. Defines all of group/group.h and groups.h that src/commands/command
+ * calls, so the real ones are not linked. */
 #pragma once
 
 #include <stdlib.h>

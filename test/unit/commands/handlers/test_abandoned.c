@@ -2,7 +2,7 @@
  * carried out otherwise. */
 #include "handlers/fake_fixture.h"
 
-#include "cluster/cluster_view.h"
+#include "cluster/view/cluster_view.h"
 #include "command/abandoned.h"
 #include "command/session_state.h"
 

@@ -6,8 +6,8 @@
 #include "command/tracking/tracking.h"
 #include "handlers/fake_fixture.h"
 #include "node/shares.h"
-#include "route/pubsub_backlog.h"
-#include "route/pubsub_nodes.h"
+#include "route/nodes/pubsub_backlog.h"
+#include "route/nodes/pubsub_nodes.h"
 #include "route/reach.h"
 
 #define MIB        (UINT64_C(1) << 20)
@@ -125,7 +125,7 @@ static void test_shards_do_not_divide_queues(void **state)
     assert_int_equal(shares_limit(node->node, SHARE_ETCD_REQUESTS), 256 * MIB);
 }
 
-/* These two stand in for route/pubsub_nodes.c, which needs real groups. */
+/* These two stand in for route/nodes/pubsub_nodes.c, which needs real groups. */
 bool pubsub_nodes_next(struct front *f, struct slice *left)
 {
     return false;

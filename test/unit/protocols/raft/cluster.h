@@ -1,6 +1,6 @@
-/* A few cores with a network, disks and state machines made of arrays: what the tests of src/raft
- * run on. Messages pass through the wire's encoder and decoder. Nothing moves by itself: the test
- * delivers, persists, applies and ticks.
+/* A few cores with a network, disks and state machines made of arrays: what the tests of
+ * src/protocols/raft run on. Messages pass through the wire's encoder and decoder. Nothing moves by
+ * itself: the test delivers, persists, applies and ticks.
  *
  * What is sent, and what else is worth a look, is written down as text, a line each:
  *

@@ -13,8 +13,8 @@
 
 #include "base/prng.h"
 #include "base/status.h"
-#include "cluster/cluster_next.h"
-#include "cluster/cluster_state.h"
+#include "cluster/state/cluster_next.h"
+#include "cluster/state/cluster_state.h"
 #include "wire/version.h"
 
 #define CHECK_PARTITIONS 8

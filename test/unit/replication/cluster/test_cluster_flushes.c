@@ -1,6 +1,6 @@
 /* Which records survive a flush, and which keyspace an old incarnation belonged to. Random
  * histories are checked against a model that remembers every incarnation. */
-#include "cluster/cluster_flushes.h"
+#include "cluster/state/cluster_flushes.h"
 
 #include "base/check.h"
 #include "base/mem.h"

@@ -1,8 +1,8 @@
 /* Clusters that are bootstrapped with keyspaces 0 to 15 in MODE QUORUM. */
-#include "cluster/cluster_founding.h"
+#include "cluster/state/cluster_founding.h"
 
 #include "base/check.h"
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 #include "cluster_check.h"
 #include "wire/version.h"
 

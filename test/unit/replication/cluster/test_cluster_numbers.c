@@ -1,6 +1,6 @@
 /* Quorum keyspaces in the cluster log: how REPLICAS, READ and WRITE are stored and validated, and
  * what consistency levels mean. */
-#include "cluster/cluster_numbers.h"
+#include "cluster/state/cluster_numbers.h"
 
 #include "cluster_check.h"
 

@@ -1,5 +1,5 @@
 /* The cluster log's part of a rebuild: which partitions it takes, and which survivor it chooses. */
-#include "cluster/cluster_rebuild.h"
+#include "cluster/state/cluster_rebuild.h"
 
 #include "base/check.h"
 #include "cluster_check.h"

@@ -1,5 +1,5 @@
 /* Attempts to spread a home in the cluster log: how they begin, and that each ends once. */
-#include "cluster/cluster_reshard.h"
+#include "cluster/state/cluster_reshard.h"
 
 #include "cluster_check.h"
 #include "ring/slot.h"

@@ -1,5 +1,5 @@
 /* Settings of the cluster: what is taken, what holds, and what another version has set. */
-#include "cluster/cluster_setting.h"
+#include "cluster/state/cluster_setting.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

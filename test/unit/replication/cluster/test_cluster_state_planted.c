@@ -8,9 +8,9 @@
 #include "cluster_check.h"
 
 #include "base/planted.h"
-#include "cluster/cluster_keyspaces.c"
-#include "cluster/cluster_members.c"
-#include "cluster/cluster_rows.c"
+#include "cluster/state/cluster_keyspaces.c"
+#include "cluster/state/cluster_members.c"
+#include "cluster/state/cluster_rows.c"
 
 #define SEEDS    12
 #define COMMANDS 400

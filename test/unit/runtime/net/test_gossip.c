@@ -284,7 +284,8 @@ static void test_goodbye(void **state)
         node_stop(i);
 }
 
-/* As the cluster makes it (src/cluster/cluster_gossip.c), with a name and zeros. */
+/* As the cluster makes it (src/replication/cluster/driver/cluster_gossip.c), with a name and zeros.
+ */
 static struct slice meta_of(const char *name, uint8_t to[64])
 {
     memset(to, 0, 64);

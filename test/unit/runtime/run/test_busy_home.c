@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "run/busy_home.h"
+#include "run/cluster/busy_home.h"
 
 /* Returns the busy keyspace after these windows. */
 static uint32_t run(struct busy_home *b, unsigned windows, unsigned percent, uint32_t keyspace)

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "run/figures_board.h"
-#include "run/figures_recent.h"
+#include "run/http/figures_board.h"
+#include "run/http/figures_recent.h"
 
 static struct figures_recent recent;
 static struct server_figures now;

@@ -26,7 +26,7 @@
 #include "host/committer.h"
 #include "host/disk_posix.h"
 #include "node/config.h"
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 
 #define PARTITIONS 16
 #define WAIT_MS    60000 /* a longer wait is a failure */

@@ -13,7 +13,7 @@
 #include "net/peers_fixture.h"
 #include "node/config.h"
 #include "node/metrics.h"
-#include "run/shard_thread.h"
+#include "run/shard/shard_thread.h"
 
 #define SHARDS     3
 #define CLAIMS     4 /* of each shard at a time */

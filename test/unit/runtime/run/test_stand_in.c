@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "run/stand_in.h"
+#include "run/shard/stand_in.h"
 
 #define TURNS 3 /* enough for the requests in these tests */
 

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "run/sync_gather.h"
+#include "run/shard/sync_gather.h"
 
 static void test_a_turn_without_frames_ends_it(void **state)
 {

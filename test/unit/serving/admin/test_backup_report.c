@@ -1,5 +1,5 @@
 /* BACKUP REPORT: how nodes then show the last backup, standalone and in a cluster. */
-#include "cluster/cluster_backups.h"
+#include "cluster/view/cluster_backups.h"
 #include "handlers/fake_cluster.h"
 
 #define MOMENT "1699999000000" /* 16 min 40 s before the fake clock starts */

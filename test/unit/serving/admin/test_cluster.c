@@ -1,6 +1,6 @@
 /* CLUSTER, JOIN and LEAVE over a cluster made by hand: what changes are proposed, and what is
  * refused. */
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 #include "handlers/fake_cluster.h"
 #include "wire/version.h"
 

@@ -1,6 +1,6 @@
 /* Events and keyspace sizes on the status page, in a fake cluster. */
-#include "cluster/cluster_events.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/status/cluster_events.h"
+#include "cluster/status/cluster_usage.h"
 #include "handlers/fake_cluster.h"
 #include "node/recovery_notes.h"
 

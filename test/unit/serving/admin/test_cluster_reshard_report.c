@@ -1,6 +1,6 @@
 /* Progress, outcomes and advice for spreading a home, in a fake cluster. */
-#include "cluster/cluster_reshard.h"
-#include "cluster/cluster_usage.h"
+#include "cluster/state/cluster_reshard.h"
+#include "cluster/status/cluster_usage.h"
 #include "handlers/fake_relay.h"
 #include "ring/slot.h"
 #include "wire/version.h"

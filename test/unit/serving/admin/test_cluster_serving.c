@@ -1,5 +1,5 @@
 /* Whether /healthz reports a node as serving, in fake clusters. */
-#include "cluster/cluster_serving.h"
+#include "cluster/status/cluster_serving.h"
 #include "handlers/fake_relay.h"
 #include "wire/version.h"
 

@@ -1,5 +1,5 @@
 /* Admin commands in a fake cluster: health, advice, moves, plans, leaders, and key locations. */
-#include "cluster/cluster_health.h"
+#include "cluster/status/cluster_health.h"
 #include "handlers/fake_cluster.h"
 #include "wire/version.h"
 

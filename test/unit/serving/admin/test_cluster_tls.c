@@ -1,5 +1,5 @@
 /* How commands report expiring certificates and links without TLS. */
-#include "cluster/cluster_tls.h"
+#include "cluster/status/cluster_tls.h"
 #include "handlers/fake_cluster.h"
 
 #define DAY_S 86400

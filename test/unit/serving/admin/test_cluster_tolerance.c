@@ -1,5 +1,5 @@
 /* What status says of a cluster that would not survive a failure, and of conflicts. */
-#include "cluster/cluster_tolerance.h"
+#include "cluster/status/cluster_tolerance.h"
 #include "handlers/fake_relay.h"
 #include "wire/version.h"
 

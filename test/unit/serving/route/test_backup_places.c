@@ -9,9 +9,9 @@
 
 #include "base/codec.h"
 #include "replica/dots.h"
-#include "route/backup_places.h"
+#include "route/backup/backup_places.h"
+#include "route/backup/serve_backup.h"
 #include "route/route.h"
-#include "route/serve_backup.h"
 
 #define ITEMS 7
 

@@ -1,4 +1,4 @@
-#include "sim/cluster/reshard_compare.h"
+#include "sim/node/reshard_compare.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -4,7 +4,7 @@
  * expiry times. A tree must have the same nodes, under any object id, and own its object. */
 #pragma once
 
-#include "sim/cluster/cluster_app.h"
+#include "sim/node/cluster_app.h"
 
 struct reshard_replica {
     struct cluster_host *host;
