@@ -7,10 +7,12 @@
 #include <unistd.h>
 
 #include "base/check.h"
+#include "cli/quit_key.h"
 #include "client/fields.h"
 #include "client/format.h"
 #include "client/interrupt.h"
 #include "client/layout.h"
+#include "client/now.h"
 #include "client/quote.h"
 
 #define EVERY_MS    1000
@@ -18,6 +20,7 @@
 #define KEY_ROWS    20 /* other lists get a quarter as many */
 #define COLUMNS_MAX 9
 #define PIPE_WIDTH  240 /* a key gets a third of the width */
+#define CUT_MARK    "..."
 
 /* clang-format off */
 static const struct list {
@@ -39,6 +42,12 @@ static const struct list {
 };
 /* clang-format on */
 
+static bool is_key(const char *field)
+{
+    return strcmp(field, "key") == 0;
+}
+
+/* Here and below, `width` is 0 for a pipe. */
 static void add_cell(struct table *t, const struct resp_reply *row, const char *field,
                      unsigned column, unsigned width)
 {
@@ -46,30 +55,61 @@ static void add_cell(struct table *t, const struct resp_reply *row, const char *
     if (value != NULL && value->type == RESP_REPLY_INTEGER) {
         t->numbers |= 1U << column;
         table_number(t, column, value->integer);
-    } else if (value != NULL && strcmp(field, "key") == 0) {
-        BUFFER_AUTO struct buffer cell = {0};
-        quote_append(&cell, resp_reply_text(value));
-        bool wide = cell.len > width / 3;
-        cell.len = wide ? width / 3 : cell.len;
-        buffer_append_str(&cell, wide || fields_int(row, "key_cut", 0) != 0 ? "..." : "");
-        table_cell(t, column, &cell);
-    } else {
-        table_text(t, column, fields_text(row, field)[0] != '\0' ? fields_text(row, field) : "-");
+        return;
     }
+    BUFFER_AUTO struct buffer cell = {0};
+    bool key = value != NULL && is_key(field);
+    if (key)
+        quote_append(&cell, resp_reply_text(value));
+    else
+        layout_clean(&cell, fields_text(row, field)[0] != '\0' ? fields_text(row, field) : "-");
+    size_t len_max = (width > 0 ? width : PIPE_WIDTH) / 3;
+    bool wide = (key || width > 0) && cell.len > len_max;
+    cell.len = wide ? len_max : cell.len;
+    if (wide || (key && fields_int(row, "key_cut", 0) != 0))
+        buffer_append_str(&cell, CUT_MARK);
+    table_cell(t, column, &cell);
+}
+
+/* Makes a table of the list's first `columns` columns, and of its key wherever that is. */
+static struct table make_table(const struct resp_reply *top, const struct list *list, size_t rows,
+                               unsigned columns, unsigned width)
+{
+    struct table t = {0};
+    const char *fields[COLUMNS_MAX] = {0};
+    const struct resp_reply *row;
+    unsigned count = 0;
+    for (unsigned i = 0; i < COLUMNS_MAX && list->columns[i].field != NULL; i++) {
+        if (i >= columns && !is_key(list->columns[i].field))
+            continue;
+        fields[count] = list->columns[i].field;
+        table_text(&t, count++, list->columns[i].title);
+    }
+    t.columns = count;
+    for (size_t i = 0; i < rows && (row = fields_item(top, list->name, i)) != NULL; i++)
+        for (unsigned column = 0; column < count; column++)
+            add_cell(&t, row, fields[column], column, width);
+    return t;
 }
 
 static void append_list(const struct resp_reply *top, const struct list *list, size_t rows,
                         unsigned width, struct buffer *out)
 {
-    struct table t = {0};
-    const struct resp_reply *row;
-    for (; t.columns < COLUMNS_MAX && list->columns[t.columns].title != NULL; t.columns++)
-        table_text(&t, t.columns, list->columns[t.columns].title);
-    for (size_t i = 0; i < rows && (row = fields_item(top, list->name, i)) != NULL; i++)
-        for (unsigned column = 0; column < t.columns; column++)
-            add_cell(&t, row, list->columns[column].field, column, width);
+    unsigned columns = COLUMNS_MAX;
+    struct table t = make_table(top, list, rows, columns, width);
+    while (columns > 1 && !table_fits(&t, width)) {
+        buffer_free(&t.cells);
+        t = make_table(top, list, rows, --columns, width);
+    }
     buffer_append_str(out, "\n");
     table_print(&t, 0, out);
+}
+
+static void append_lists(const struct resp_reply *top, size_t key_rows, unsigned width,
+                         struct buffer *out)
+{
+    for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
+        append_list(top, &lists[i], i == 0 ? key_rows : key_rows / 4, width, out);
 }
 
 static void append_nodes(const struct resp_reply *top, struct buffer *out)
@@ -88,23 +128,62 @@ static void append_nodes(const struct resp_reply *top, struct buffer *out)
     }
     buffer_printf(out, "%" PRIu64 " requests/s in the last %" PRId64 " s", per_s, ms / 1000);
     quote_append_line(out, buffer_slice(&missing));
-    buffer_append_str(out, "\n");
 }
 
-/* A terminal gets as many rows as fit, and cuts lines at its edge. */
-static void append_page(const struct resp_reply *top, struct buffer *out)
+static size_t count_lines(const struct buffer *page)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < page->len; i++)
+        count += page->data[i] == '\n';
+    return count;
+}
+
+/* Appends the first `lines` lines of the page, each cut to `width`. */
+static void append_clipped(const char *page, unsigned width, size_t lines, struct buffer *out)
+{
+    int mark = (int)(width < strlen(CUT_MARK) ? width : strlen(CUT_MARK));
+    for (const char *end; lines > 0 && (end = strchr(page, '\n')) != NULL; lines--) {
+        int len = (int)(end - page);
+        if (len <= (int)width)
+            buffer_printf(out, "%.*s\n", len, page);
+        else
+            buffer_printf(out, "%.*s%.*s\n", (int)width - mark, page, mark, CUT_MARK);
+        page = end + 1;
+    }
+}
+
+/* The terminal's last line stays free for the cursor. */
+static void append_screen(const struct resp_reply *top, struct winsize size, bool q_quits,
+                          struct buffer *out)
+{
+    BUFFER_AUTO struct buffer nodes = {0}, heading = {0}, page = {0};
+    unsigned width = size.ws_col > 0 ? size.ws_col : PIPE_WIDTH;
+    size_t lines = size.ws_row > 0 ? size.ws_row - 1U : SIZE_MAX, key_rows = KEY_ROWS;
+    append_nodes(top, &nodes);
+    buffer_append_u8(&nodes, '\0');
+    layout_clean(&heading, (const char *)nodes.data);
+    buffer_append_str(&heading, q_quits ? "; q quits\n" : "\n");
+    do {
+        buffer_clear(&page);
+        layout_fit(&heading, width, &page);
+        append_lists(top, key_rows, width, &page);
+    } while (count_lines(&page) > lines && --key_rows >= 4);
+    buffer_append_u8(&page, '\0');
+    buffer_append_str(out, "\x1b[H\x1b[J");
+    append_clipped((const char *)page.data, width, lines, out);
+}
+
+static void append_page(const struct resp_reply *top, bool q_quits, struct buffer *out)
 {
     struct winsize size = {0};
-    bool terminal = ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0;
-    unsigned width = size.ws_col > 0 ? size.ws_col : PIPE_WIDTH;
-    size_t rows = KEY_ROWS, others = ARRAY_SIZE(lists) - 1, headings = 2 + 2 * ARRAY_SIZE(lists);
-    while (size.ws_row > 0 && rows > 4 && headings + rows + others * (rows / 4) > size.ws_row)
-        rows--;
-    buffer_append_str(out, terminal ? "\x1b[H\x1b[J\x1b[?7l" : "");
+    if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0) {
+        append_screen(top, size, q_quits, out);
+        return;
+    }
     append_nodes(top, out);
-    for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
-        append_list(top, &lists[i], i == 0 ? rows : rows / 4, width, out);
-    buffer_append_str(out, terminal ? "\x1b[?7h" : "\n");
+    buffer_append_str(out, "\n");
+    append_lists(top, KEY_ROWS, 0, out);
+    buffer_append_str(out, "\n");
 }
 
 static int ask(struct client *client, struct failure *failure, struct resp_reply *top)
@@ -119,6 +198,37 @@ static int ask(struct client *client, struct failure *failure, struct resp_reply
                        (const char *)top->data, client_advice(top));
 }
 
+static void wait_a_round(void)
+{
+    uint64_t end_ms = now_ms() + EVERY_MS;
+    for (uint64_t at_ms = now_ms(); at_ms < end_ms && !interrupt_pending(); at_ms = now_ms())
+        interrupt_poll(NULL, 0, (int)(end_ms - at_ms));
+}
+
+static int show(struct client *client, bool json, bool live)
+{
+    for (uint64_t round = 0; !interrupt_pending(); round++) {
+        REPLY_AUTO struct resp_reply top = {0};
+        BUFFER_AUTO struct buffer out = {0};
+        struct failure failure;
+        bool q_quits = live && quit_key_enable();
+        int st = ask(client, &failure, &top);
+        if (st < 0 && !interrupt_pending()) {
+            failure_print(&failure);
+            if (!live || round == 0 || st == ST_DENIED)
+                return CLI_ERROR;
+        } else if (st == 0 && round >= (live ? 1 : ONCE_ROUNDS)) {
+            json ? format_json(&top, &out) : append_page(&top, q_quits, &out);
+            if (fwrite(out.data, 1, out.len, stdout) != out.len || fflush(stdout) != 0)
+                return CLI_ERROR;
+            if (!live)
+                return CLI_OK;
+        }
+        wait_a_round();
+    }
+    return interrupt_was_key() ? CLI_OK : CLI_INTERRUPTED;
+}
+
 int top_run(const struct args *args, struct client *client)
 {
     bool json = args->output == OUTPUT_JSON, live = args->watch || (!json && isatty(STDOUT_FILENO));
@@ -127,23 +237,7 @@ int top_run(const struct args *args, struct client *client)
         return CLI_ERROR;
     }
     interrupt_install();
-    for (uint64_t round = 0; !interrupt_pending(); round++) {
-        REPLY_AUTO struct resp_reply top = {0};
-        BUFFER_AUTO struct buffer out = {0};
-        struct failure failure;
-        int st = ask(client, &failure, &top);
-        if (st < 0 && !interrupt_pending()) {
-            failure_print(&failure);
-            if (!live || round == 0 || st == ST_DENIED)
-                return CLI_ERROR;
-        } else if (st == 0 && round >= (live ? 1 : ONCE_ROUNDS)) {
-            (json ? format_json : append_page)(&top, &out);
-            if (fwrite(out.data, 1, out.len, stdout) != out.len || fflush(stdout) != 0)
-                return CLI_ERROR;
-            if (!live)
-                return CLI_OK;
-        }
-        interrupt_poll(NULL, 0, EVERY_MS);
-    }
-    return CLI_INTERRUPTED;
+    int code = show(client, json, live);
+    quit_key_disable();
+    return code;
 }

@@ -18,6 +18,7 @@ static atomic_uint_fast64_t came_at_ms;
 static sigset_t caught;    /* blocked, except in ppoll */
 static sigset_t open_mask; /* what ppoll waits under */
 static bool installed;
+static volatile sig_atomic_t wanted_key, key_came;
 
 static void on_signal(int number)
 {
@@ -100,12 +101,45 @@ bool interrupt_overdue(uint64_t begun_ms, uint64_t grace_ms)
 void interrupt_clear(void)
 {
     if (interrupt_pending())
-        came = 0;
+        came = key_came = 0;
 }
 
 void interrupt_again(void)
 {
     came = 1;
+}
+
+void interrupt_set_key(unsigned char key)
+{
+    wanted_key = key;
+}
+
+bool interrupt_was_key(void)
+{
+    return key_came;
+}
+
+static int poll_with_key(struct pollfd *fds, nfds_t count, const struct timespec *timeout)
+{
+    CHECK(installed);
+    CHECK(count <= 1);
+    struct pollfd both[2] = {{.fd = STDIN_FILENO, .events = POLLIN}};
+    if (count == 1)
+        both[1] = *fds;
+    int ready = ppoll(both, count + 1, timeout, &open_mask);
+    if (count == 1)
+        *fds = both[1];
+    if (ready <= 0 || both[0].revents == 0)
+        return ready;
+    unsigned char key;
+    if (read(STDIN_FILENO, &key, 1) != 1) {
+        wanted_key = 0;
+    } else if (key == wanted_key) {
+        key_came = 1;
+        on_signal(SIGINT);
+    }
+    errno = EINTR;
+    return -1;
 }
 
 int interrupt_poll(struct pollfd *fds, nfds_t count, int timeout_ms)
@@ -115,5 +149,7 @@ int interrupt_poll(struct pollfd *fds, nfds_t count, int timeout_ms)
         return -1;
     }
     struct timespec timeout = {timeout_ms / 1000, (long)(timeout_ms % 1000) * 1000000};
+    if (wanted_key != 0)
+        return poll_with_key(fds, count, timeout_ms < 0 ? NULL : &timeout);
     return ppoll(fds, count, timeout_ms < 0 ? NULL : &timeout, installed ? &open_mask : NULL);
 }

@@ -22,6 +22,11 @@ void interrupt_defer_exit(void);
 /* Undoes that. If one of them came, the program ends by that signal now. */
 void interrupt_allow_exit(void);
 
+/* Makes interrupt_poll(), for at most one descriptor, read the standard input too. It takes `key`
+ * for an interrupt; any other byte only causes an EINTR. 0 ends that. Safe in a signal handler. */
+void interrupt_set_key(unsigned char key);
+bool interrupt_was_key(void); /* the pending interrupt is that key */
+
 /* poll(2) that an interrupt ends: -1 with EINTR, also when it came before. timeout_ms -1: forever.
  */
 int interrupt_poll(struct pollfd *fds, nfds_t count, int timeout_ms);

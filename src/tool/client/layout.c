@@ -67,6 +67,11 @@ static unsigned columns_that_fit(const struct table *t, unsigned first, unsigned
     return end - first;
 }
 
+bool table_fits(const struct table *t, unsigned width)
+{
+    return columns_that_fit(t, 0, width) == t->columns;
+}
+
 /* Prints a row's first `keep` cells, then `count` cells from `first` on. */
 static void print_row(const struct table *t, const char *cell, unsigned first, unsigned count,
                       struct buffer *out)

@@ -2,6 +2,7 @@
  * for a pipe, means no wrapping. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buffer.h"
@@ -25,6 +26,7 @@ struct table {
 void table_cell(struct table *t, unsigned column, const struct buffer *text);
 void table_text(struct table *t, unsigned column, const char *text);
 void table_number(struct table *t, unsigned column, int64_t number);
+bool table_fits(const struct table *t, unsigned width);
 /* Columns that don't fit continue below, with the first `keep` repeated. Empties the table. */
 void table_print(struct table *t, unsigned width, struct buffer *out);
 
