@@ -183,7 +183,7 @@ static void append_verbs(struct buffer *out)
     static const struct {
         const char *first, *second, *syntax, *help;
     } rows[] = {
-#define X(action, first, second, words_max, syntax, help) {first, second, syntax, help},
+#define X(action, first, second, words_max, syntax, help, ...) {first, second, syntax, help},
 #include "cli/verbs.def"
 #undef X
     };
@@ -230,12 +230,13 @@ static void append_options(struct buffer *out, enum options_section section, con
 static void print_torc(struct buffer *out)
 {
     append_title(out, "The `torc` tool", "src/tool/cli/verbs.def and src/tool/client/options.def");
-    buffer_append_str(out,
-                      "`torc [options] command [argument ...]` sends one [command](commands.md) to "
-                      "a server, or runs one of the verbs below.\n"
-                      "Without a command, `torc` reads commands at a prompt or from a pipe.\n\n"
-                      "An argument `-` is read from standard input, except as the start of a "
-                      "range. `torc -- COMMAND` sends a command that has the name of a verb.\n");
+    buffer_append_str(
+        out, "`torc [options] command [argument ...]` sends one [command](commands.md) to "
+             "a server, or runs one of the verbs below.\n"
+             "Without a command, `torc` reads commands at a prompt or from a pipe.\n"
+             "`torc VERB --help` shows one verb's options, an example and its exit codes.\n\n"
+             "An argument `-` is read from standard input, except as the start of a "
+             "range. `torc -- COMMAND` sends a command that has the name of a verb.\n");
     append_verbs(out);
     buffer_append_str(out, "\n## Options\n\n"
                            "General options go before the command, the others after their verb. An "
@@ -247,7 +248,7 @@ static void print_torc(struct buffer *out)
     append_options(out, OPTIONS_FILES, "[Import and export](import.md)");
     append_options(out, OPTIONS_WATCH, "[Watch](changes.md)");
     append_options(out, OPTIONS_CLUSTER, "[Cluster](operations/cluster.md) and [etcd](etcd.md)");
-    append_options(out, OPTIONS_BENCH, "[Bench](bench.md)");
+    append_options(out, OPTIONS_BENCH, "[Bench](#measure-a-server)");
     append_options(out, OPTIONS_BACKUP, "[Backup](operations/backup.md)");
 }
 
@@ -475,7 +476,7 @@ static void print_dashboard(struct buffer *out)
 
 /* What the client does itself: first words, and second ones, "" where there is none. */
 static const char *const verbs[][2] = {
-#define X(action, first, second, words_max, syntax, help) {first, second},
+#define X(action, first, second, words_max, syntax, help, ...) {first, second},
 #include "cli/verbs.def"
 #undef X
 };

@@ -422,7 +422,8 @@ static int parse_verb(struct args *args, int argc, char **argv, int at, struct f
 {
     char verb[VERBS_NAME_BYTES];
     int st = 0;
-    verbs_name(argc - at, argv + at, verb);
+    char **words = argv + at;
+    verbs_name(argc - at, words, verb);
     at += args->action != ARGS_CLUSTER; /* whose first word says what */
     args->operands = argv + at;
     args->operand_count = 0;
@@ -431,6 +432,10 @@ static int parse_verb(struct args *args, int argc, char **argv, int at, struct f
             st = take_option(args, argc, argv, &at, failure);
         else
             args->operands[args->operand_count++] = argv[at++];
+    }
+    if (args->action == ARGS_HELP) { /* its topic is the verb */
+        args->operands = words;
+        args->operand_count = strchr(verb, ' ') != NULL ? 2 : 1;
     }
     if (st == 0)
         st = check_given(args, verb, failure);
@@ -596,7 +601,7 @@ void args_free(struct args *args)
     explicit_bzero(args->source_password, sizeof(args->source_password));
 }
 
-void args_print_help(FILE *to)
+static void print_overview(FILE *to)
 {
     fputs("torc: the client of the Torc key-value store\n"
           "\n"
@@ -617,6 +622,7 @@ void args_print_help(FILE *to)
         "An argument `-` is read from the standard input, to its end (except in a range, in which\n"
         "it is the start). `torc -- COMMAND` sends a command that has the name of one of torc's "
         "own.\n"
+        "`torc VERB --help` shows one verb's options, an example and its exit codes.\n"
         "\n"
         "Options, before the command:\n",
         to);
@@ -661,4 +667,15 @@ void args_print_help(FILE *to)
         "  torc import packages.jsonl --key-field Package --key-prefix pkg:\n"
         "  torc -n 3 export backup.csv --match 'user:*'\n",
         to);
+}
+
+void args_print_help(const struct args *args, FILE *to)
+{
+    BUFFER_AUTO struct buffer topic = {0}, page = {0};
+    for (int i = 0; i < args->operand_count; i++)
+        buffer_printf(&topic, "%s%s", i > 0 ? " " : "", args->operands[i]);
+    if (verbs_append_page(buffer_slice(&topic), &page))
+        fwrite(page.data, 1, page.len, to);
+    else
+        print_overview(to);
 }

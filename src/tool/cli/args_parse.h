@@ -15,4 +15,5 @@ int args_parse_line(const struct args *session, int argc, char **argv, struct fa
                     struct args *ret_args);
 void args_free(struct args *args);
 
-void args_print_help(FILE *to);
+/* Prints the page of the verb that the operands name, or else the page of all verbs. */
+void args_print_help(const struct args *args, FILE *to);

@@ -8,6 +8,7 @@
 #include "base/oom.h"
 #include "cli/args_parse.h"
 #include "cli/oneshot.h"
+#include "cli/quit_key.h"
 #include "cli/repl.h"
 #include "cli/verbs.h"
 #include "client/client.h"
@@ -15,12 +16,10 @@
 
 static void warn_of_unused(const struct args *args)
 {
-    if (args->action == ARGS_CLUSTER)
-        options_warn_unused(args->given, OPTION_KEYSPACE,
-                            "on this command, which covers all keyspaces");
-    if (args->action == ARGS_CLUSTER || args->action == ARGS_ETCD || args->action == ARGS_WATCH)
-        options_warn_unused(args->given, OPTION_CONSISTENCY,
-                            "on this command, which reads and writes no key of a quorum keyspace");
+    option_set unused = args->given & verbs_unused_options(args->action);
+    options_warn_unused(unused, OPTION_KEYSPACE, "on this command, which covers all keyspaces");
+    options_warn_unused(unused, OPTION_CONSISTENCY,
+                        "on this command, which reads and writes no key of a quorum keyspace");
     if (args->output == OUTPUT_JSON || args->output == OUTPUT_TTY)
         options_warn_unused(args->given, OPTION_NO_NEWLINE, "on formatted replies: use --raw");
     if (args->secure.cert_file == NULL)
@@ -47,7 +46,7 @@ static int run(const struct args *args)
     int code = CLI_OK;
     switch (args->action) {
     case ARGS_HELP:
-        args_print_help(stdout);
+        args_print_help(args, stdout);
         break;
     case ARGS_VERSION:
         puts("torc " TORC_VERSION);
@@ -76,6 +75,7 @@ static int run(const struct args *args)
 
 static void on_out_of_memory(size_t bytes)
 {
+    quit_key_disable();
     fflush(stdout);
     fprintf(stderr,
             "torc: out of memory: the system refused %zu bytes. Raise this process's limit "

@@ -188,14 +188,14 @@ static int print_help(const struct args *args, struct client *client)
     struct failure failure;
     struct docs *docs = NULL;
     if (args->operand_count == 1) {
-        args_print_help(stdout);
+        args_print_help(args, stdout);
         return CLI_OK;
     }
     BUFFER_AUTO struct buffer page = {0};
     BUFFER_AUTO struct buffer name = {0};
     for (int i = 1; i < args->operand_count; i++)
         buffer_printf(&name, "%s%s", i > 1 ? " " : "", args->operands[i]);
-    bool found = verbs_append_help(buffer_slice(&name), "torc ", &page);
+    bool found = verbs_append_page(buffer_slice(&name), &page);
     int st = docs_fetch(client, &failure, &docs);
     if (st < 0 && !found) {
         failure_print(&failure);

@@ -262,7 +262,8 @@ static void print_help(struct repl *r, size_t argc, const struct slice *argv)
         buffer_append_slice(&topic, argv[i]);
     }
     BUFFER_AUTO struct buffer page = {0};
-    if (!verbs_append_help(buffer_slice(&topic), "", &page) ||
+    if (slice_is_word(argv[1], "watch") || /* the server's WATCH here */
+        !verbs_append_page(buffer_slice(&topic), &page) ||
         docs_knows(r->docs, buffer_slice(&topic)))
         docs_append_help(r->docs, buffer_slice(&topic), &page);
     fwrite(page.data, 1, page.len, stdout);
@@ -369,7 +370,7 @@ static bool run_verb(struct repl *r, size_t argc, const struct slice *argv)
         return true;
     }
     if (args.action == ARGS_HELP) {
-        args_print_help(stdout);
+        args_print_help(&args, stdout);
         return true;
     }
     fflush(stdout);

@@ -21,10 +21,9 @@ static const struct verb {
     enum args_action action;
     const char *first, *second;
     int words_max;
-    const char *syntax, *help;
+    const char *syntax, *help, *example, *exit_codes;
 } verbs[] = {
-#define X(action, first, second, words_max, syntax, help) \
-    {action, first, second, words_max, syntax, help},
+#define X(...) {__VA_ARGS__},
 #include "cli/verbs.def"
 #undef X
 };
@@ -70,14 +69,18 @@ enum args_action verbs_find(int argc, char *const *argv)
     return v != NULL ? v->action : help ? ARGS_HELP : ARGS_COMMAND;
 }
 
+static void name_of(const struct verb *v, char ret_name[VERBS_NAME_BYTES])
+{
+    snprintf(ret_name, VERBS_NAME_BYTES, "%s%s%s", v->first, v->second[0] ? " " : "", v->second);
+}
+
 void verbs_name(int argc, char *const *argv, char ret_name[VERBS_NAME_BYTES])
 {
     bool help;
     const struct verb *v = find(argc, argv, &help);
     ret_name[0] = '\0';
     if (v != NULL)
-        snprintf(ret_name, VERBS_NAME_BYTES, "%s%s%s", v->first, v->second[0] ? " " : "",
-                 v->second);
+        name_of(v, ret_name);
 }
 
 int verbs_run(const struct args *args, struct client *client)
@@ -130,6 +133,50 @@ bool verbs_append_help(struct slice topic, const char *start, struct buffer *out
         any = true;
     }
     return any;
+}
+
+option_set verbs_unused_options(enum args_action action)
+{
+    if (action == ARGS_CLUSTER)
+        return OPTION_BIT(OPTION_KEYSPACE) | OPTION_BIT(OPTION_CONSISTENCY);
+    return action == ARGS_ETCD || action == ARGS_WATCH ? OPTION_BIT(OPTION_CONSISTENCY) : 0;
+}
+
+static void append_page(const struct verb *v, const char *name, struct buffer *out)
+{
+    BUFFER_AUTO struct buffer own = {0};
+    buffer_printf(out, "torc %s: %s\n\n  torc %s %s\n", name, v->help, name, v->syntax);
+    if (v->action == ARGS_BACKUP)
+        buffer_append_str(out, "\nDIRECTORY is on this machine, or is s3://BUCKET/PREFIX.\n");
+    buffer_printf(out, "\nExample:\n  torc %s%s%s\n", name, v->example[0] ? " " : "", v->example);
+    options_append_own(name, verbs_unused_options(v->action), &own);
+    if (own.len > 0)
+        buffer_printf(out, "\nOptions:\n%.*s", (int)own.len, (const char *)own.data);
+    buffer_printf(out, "\nExit codes:\n%s", v->exit_codes);
+    buffer_append_str(
+        out, "\n`torc --help` lists the general options: server, login, TLS and output.\n");
+}
+
+bool verbs_append_page(struct slice topic, struct buffer *out)
+{
+    const char *group = NULL;
+    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
+        char name[VERBS_NAME_BYTES];
+        name_of(&verbs[i], name);
+        if (slice_is_word(topic, name)) {
+            append_page(&verbs[i], name, out);
+            return true;
+        }
+        if (slice_is_word(topic, verbs[i].first))
+            group = verbs[i].first;
+    }
+    if (group == NULL)
+        return false;
+    verbs_append_help(topic, "torc ", out);
+    buffer_printf(
+        out, "\n`torc %s VERB --help` shows a verb's options, an example and its exit codes.\n",
+        group);
+    return true;
 }
 
 void verbs_complete(struct slice before, void (*found)(void *ctx, const char *word), void *ctx)

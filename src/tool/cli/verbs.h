@@ -7,6 +7,7 @@
 #include "base/slice.h"
 #include "client/args.h"
 #include "client/client.h"
+#include "client/options.h"
 
 /* Returns ARGS_COMMAND for a server command, and ARGS_HELP if --help follows the first word of a
  * two-word verb. Requires argc > 0. */
@@ -23,6 +24,13 @@ int verbs_run(const struct args *args, struct client *client);
 /* Appends a line like "  <start>import FILE ...   what it does" for each verb that starts with
  * `topic`, which may be empty. Returns false if none does. */
 bool verbs_append_help(struct slice topic, const char *start, struct buffer *out);
+
+/* Appends the help page of the verb `topic`. For a first word such as "backup", the page lists its
+ * verbs. Returns false for any other topic. */
+bool verbs_append_page(struct slice topic, struct buffer *out);
+
+/* The options that the action accepts only with a warning, as they have no effect on it. */
+option_set verbs_unused_options(enum args_action action);
 
 /* The words that can follow `before` ("" or "cluster "), one call for each. */
 void verbs_complete(struct slice before, void (*found)(void *ctx, const char *word), void *ctx);

@@ -160,16 +160,36 @@ int options_refuse_early(enum option_id id, struct failure *failure)
                        options[id].name, (int)verbs.len, (const char *)verbs.data);
 }
 
+static void append_row(const struct option_row *row, const char *help, struct buffer *out)
+{
+    char left[64];
+    snprintf(left, sizeof(left), "%c%c%s--%s%s%s", row->letter ? '-' : ' ',
+             row->letter ? row->letter : ' ', row->letter ? ", " : "  ", row->name,
+             row->argument ? " " : "", row->argument ? row->argument : "");
+    buffer_printf(out, "  %-30s %s\n", left, help);
+}
+
 void options_print(FILE *to, enum options_section section)
 {
-    for (size_t i = 0; i < OPTION_COUNT; i++) {
-        const struct option_row *row = &options[i];
-        if (row->section != section)
-            continue;
-        char left[64];
-        snprintf(left, sizeof(left), "%c%c%s--%s%s%s", row->letter ? '-' : ' ',
-                 row->letter ? row->letter : ' ', row->letter ? ", " : "  ", row->name,
-                 row->argument ? " " : "", row->argument ? row->argument : "");
-        fprintf(to, "  %-30s %s\n", left, row->help);
-    }
+    BUFFER_AUTO struct buffer rows = {0};
+    for (size_t i = 0; i < OPTION_COUNT; i++)
+        if (options[i].section == section)
+            append_row(&options[i], options[i].help, &rows);
+    if (rows.len > 0)
+        fwrite(rows.data, 1, rows.len, to);
+}
+
+/* Skips a label that names the verb, such as "create, restore: ". */
+static const char *without_label(const char *help, const char *verb)
+{
+    const char *space = strchr(verb, ' '), *colon = strstr(help, ": ");
+    const char *named = strstr(help, space != NULL ? space + 1 : verb);
+    return colon != NULL && named != NULL && named < colon ? colon + 2 : help;
+}
+
+void options_append_own(const char *verb, option_set except, struct buffer *out)
+{
+    for (size_t i = 0; i < OPTION_COUNT; i++)
+        if (options[i].verbs != NULL && takes(verb, &options[i]) && !(except & OPTION_BIT(i)))
+            append_row(&options[i], without_label(options[i].help, verb), out);
 }

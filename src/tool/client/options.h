@@ -5,6 +5,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/buffer.h"
 #include "client/failure.h"
 
 /* The two uses of torc that have no row in cli/verbs.def. */
@@ -59,3 +60,5 @@ void options_warn_unused(option_set given, enum option_id id, const char *where)
 int options_refuse_early(enum option_id id, struct failure *failure);
 
 void options_print(FILE *to, enum options_section section);
+/* Appends a line for each option of `verb`, without those that all verbs take. */
+void options_append_own(const char *verb, option_set except, struct buffer *out);
