@@ -120,6 +120,11 @@ struct arguments {
     bool after_secret; /* the next word may be the rest of a password */
 };
 
+bool config_is_subcommand(const char *word)
+{
+    return strcmp(word, "server") == 0;
+}
+
 /* The next word, unless it is a flag. A value may begin with one dash. */
 static const char *take_value(struct arguments *a, bool optional)
 {
@@ -181,7 +186,8 @@ static int parse_setting(struct settings *s, struct arguments *a, struct flag *f
         return ST_INVALID;
     }
     bool optional = value_is_optional(index);
-    if (flag->value == NULL)
+    bool before_subcommand = a->at + 1 < a->argc && config_is_subcommand(a->argv[a->at + 1]);
+    if (flag->value == NULL && !(optional && before_subcommand))
         flag->value = take_value(a, optional);
     if (flag->value == NULL && optional)
         flag->value = "yes";
@@ -227,6 +233,8 @@ static int parse_word(struct settings *s, const struct arguments *a, char error[
                         CONFIG_INDEX_address, error);
     if (a->at == 1 && isdigit((unsigned char)text[0]))
         return config_set_at(s, "argument 1", CONFIG_INDEX_port, slice_str(text), FROM_FLAG, error);
+    if (config_is_subcommand(text) && !a->after_secret)
+        return 0;
     if (a->after_secret)
         config_error(error, "argument %d: expected a flag. Quote a password that has spaces",
                      a->at);

@@ -172,6 +172,10 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
 {
     struct config_request request = {0};
     const char *path = environment_path(environment);
+    if (argc > 1 && config_is_subcommand(argv[1])) { /* a port or a file may follow */
+        argc--;
+        argv++;
+    }
     int st = config_flags_path(argc, argv, &path, error);
     if (st == 0 && *path != '\0') {
         free(s->file);

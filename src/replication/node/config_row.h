@@ -59,6 +59,8 @@ int config_file_read(struct settings *s, const char *path, const char *const *in
 
 /* The setting that other stores call so, or -1. */
 int config_find_spelled(struct slice name);
+/* Whether `word` is `server`, which other stores take among their flags. It has no effect. */
+bool config_is_subcommand(const char *word);
 /* The file that the arguments name, if they name one. It is read before the other flags. */
 int config_flags_path(int argc, char **argv, const char **inout_path,
                       char error[CONFIG_ERROR_BYTES]);
