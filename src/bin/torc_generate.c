@@ -33,33 +33,28 @@ static const struct entry entries[] = {
 };
 
 static const struct {
+    const char *title;
     enum command_group group;
-    const char *title, *text;
+    bool syntax_only; /* Redis' commands of this group do what they do in Redis */
 } groups[] = {
-    {GROUP_PLAIN, "Plain verbs", "Torc's own names for basic operations, and ordered scans."},
-    {GROUP_STRING, "Strings", "These work as in Redis 7.0."},
-    {GROUP_BITMAP, "Bits", "These work as in Redis 7.0."},
-    {GROUP_HASH, "Hashes", "These work as in Redis 7.0, in strong keyspaces."},
-    {GROUP_LIST, "Lists", "These work as in Redis 7.0, in strong keyspaces."},
-    {GROUP_SET, "Sets", "These work as in Redis 7.0, in strong keyspaces."},
-    {GROUP_ZSET, "Sorted sets", "These work as in Redis 7.0, in strong keyspaces."},
-    {GROUP_STREAM, "Streams", "These work as in Redis 7.0, in strong keyspaces."},
-    {GROUP_GEO, "Positions", "These work as in Redis 7.0, in strong keyspaces."},
-    {GROUP_HYPERLOGLOG, "HyperLogLogs", "These work as in Redis 7.0, in strong keyspaces."},
-    {GROUP_ETCD, "etcd's store",
-     "The gRPC port sends most of these. `ETCD GET` and `ETCD RANGE` show its keys to people."},
-    {GROUP_GENERIC, "Keys", "These work as in Redis 7.0."},
-    {GROUP_TRANSACTIONS, "Transactions", "See [guarantees.md](guarantees.md) for what is atomic."},
-    {GROUP_PUBSUB, "Publish and subscribe",
-     "These work as in Redis 7.0, on any node. See [pubsub.md](pubsub.md) for the guarantees."},
-    {GROUP_CONNECTION, "Connection", "These inspect and control client connections."},
-    {GROUP_SERVER, "Server", "These manage statistics, settings, users and snapshots."},
-    {GROUP_CLUSTER, "Cluster",
-     "These serve Redis Cluster and Sentinel clients, and manage members, partitions and "
-     "keyspaces.\n"
-     "Identify a node by its name, its id, a prefix of either, or `myself`."},
-    {GROUP_SCRIPTING, "Scripts",
-     "These work as in Redis 7.0, on any node. See [scripts.md](scripts.md) for the limits."},
+    {"Keys and values", GROUP_PLAIN, false},
+    {"Strings", GROUP_STRING, true},
+    {"Bits", GROUP_BITMAP, true},
+    {"Hashes", GROUP_HASH, true},
+    {"Lists", GROUP_LIST, true},
+    {"Sets", GROUP_SET, true},
+    {"Sorted sets", GROUP_ZSET, true},
+    {"Streams", GROUP_STREAM, true},
+    {"Positions", GROUP_GEO, true},
+    {"HyperLogLogs", GROUP_HYPERLOGLOG, true},
+    {"Transactions", GROUP_TRANSACTIONS, true},
+    {"Publish and subscribe", GROUP_PUBSUB, true},
+    {"Keys", GROUP_GENERIC, false},
+    {"Scripts", GROUP_SCRIPTING, false},
+    {"Connection", GROUP_CONNECTION, false},
+    {"Server", GROUP_SERVER, false},
+    {"Cluster", GROUP_CLUSTER, false},
+    {"etcd's store", GROUP_ETCD, false},
 };
 
 /* "config|set" as a person types it: "CONFIG SET". */
@@ -91,18 +86,23 @@ static void append_cell(struct buffer *out, const char *text, bool code)
         buffer_append_u8(out, '`');
 }
 
-static void append_command(struct buffer *out, const struct entry *e)
+/* Torc's own commands carry its version, 0.x. So does SENTINEL, which redis-server lacks. */
+static bool is_own(const struct entry *e)
 {
-    BUFFER_AUTO struct buffer call = {0};
-    append_typed_name(&call, e->name);
-    if (e->syntax[0] != '\0')
-        buffer_printf(&call, " %s", e->syntax);
-    buffer_append_u8(&call, '\0');
-    buffer_append_str(out, "| ");
-    append_cell(out, (const char *)call.data, true);
-    buffer_append_str(out, " | ");
-    append_cell(out, e->summary, false);
-    buffer_printf(out, " | %s | %s |\n", e->complexity, e->since);
+    return e->since[0] == '0' && strstr(e->name, "sentinel|") == NULL;
+}
+
+static void append_command(struct buffer *out, const struct entry *e, bool syntax_only)
+{
+    buffer_append_str(out, "- `");
+    append_typed_name(out, e->name);
+    buffer_printf(out, "%s%s`", e->syntax[0] != '\0' ? " " : "", e->syntax);
+    if (!syntax_only) {
+        buffer_append_str(out, ": ");
+        append_cell(out, e->summary, false);
+        buffer_append_u8(out, '.');
+    }
+    buffer_append_u8(out, '\n');
 }
 
 static void append_title(struct buffer *out, const char *title, const char *table)
@@ -111,21 +111,29 @@ static void append_title(struct buffer *out, const char *title, const char *tabl
                   title, table);
 }
 
+static void append_groups(struct buffer *out, bool own)
+{
+    for (size_t g = 0; g < ARRAY_SIZE(groups); g++) {
+        bool titled = false;
+        for (size_t i = 0; i < ARRAY_SIZE(entries); i++) {
+            const struct entry *e = &entries[i];
+            if (e->group != groups[g].group || is_own(e) != own || e->container ||
+                strstr(e->name, "|help") != NULL)
+                continue;
+            if (!titled)
+                buffer_printf(out, "\n### %s%s\n\n", groups[g].title, own ? " (Torc)" : "");
+            titled = true;
+            append_command(out, e, !own && groups[g].syntax_only);
+        }
+    }
+}
+
 static void print_commands(struct buffer *out)
 {
-    append_title(out, "Commands", "src/commands/catalog/commands.def");
-    buffer_append_str(out,
-                      "This page lists every command. `Since` is the Redis version that introduced "
-                      "the command, or the Torc version (0.x) for Torc's own.\n"
-                      "Release 0.2.0 already had those marked 0.3.0, except `HEARTBEAT`.\n"
-                      "[deviations.md](deviations.md) lists the replies that differ from Redis.\n");
-    for (size_t g = 0; g < ARRAY_SIZE(groups); g++) {
-        buffer_printf(out, "\n## %s\n\n%s\n\n", groups[g].title, groups[g].text);
-        buffer_append_str(out, "| Command | Description | Cost | Since |\n|---|---|---|---|\n");
-        for (size_t i = 0; i < ARRAY_SIZE(entries); i++)
-            if (entries[i].group == groups[g].group && !entries[i].container)
-                append_command(out, &entries[i]);
-    }
+    append_groups(out, true);
+    buffer_append_str(out, "\n## Redis' commands\n");
+    append_groups(out, false);
+    buffer_append_u8(out, '\n');
 }
 
 static void append_cluster_settings(struct buffer *out)
@@ -138,7 +146,7 @@ static void append_cluster_settings(struct buffer *out)
         CLUSTER_SETTING_TABLE(X)
 #undef X
     };
-    buffer_append_str(out, "## Cluster settings\n\n"
+    buffer_append_str(out, "\n## Cluster settings\n\n"
                            "The cluster log stores these for all nodes. `CLUSTER SET name value` "
                            "at any node changes one, and `CLUSTER GET` shows them.\n\n"
                            "| Setting | Meaning | Default | Value |\n|---|---|---|---|\n");
@@ -154,26 +162,9 @@ static void append_cluster_settings(struct buffer *out)
 
 static void print_settings(struct buffer *out)
 {
-    append_title(
-        out, "Settings",
-        "src/replication/node/config_table.h and src/replication/cluster/state/cluster_setting.h");
-    buffer_append_str(
-        out,
-        "This page lists every setting of a node, and those of the [whole "
-        "cluster](#cluster-settings).\n\n"
-        "## Node settings\n\n"
-        "A flag overrides an environment variable, which "
-        "overrides the settings file.\n\n"
-        "The file has one `name = value` per line. Sizes take the units `kb`, `mb` and `gb`, as in "
-        "`1.5gb`. "
-        "Durations take `ms`, `s`, `m`, `h` and `d`.\n"
-        "A line that begins with `#` or `;` is a comment. After a value, these characters are part "
-        "of the value, as are single quotes; the start warns of both. Double quotes enclose a "
-        "value.\n"
-        "The file may also be a [redis.conf](moving.md#what-happens-to-each-directive).\n"
-        "The file may be UTF-8, or UTF-16 as Windows saves it. `CONFIG REWRITE` writes UTF-8.\n\n");
     config_markdown(out);
     append_cluster_settings(out);
+    buffer_append_u8(out, '\n');
 }
 
 /* --- the verbs and options of torc --- */

@@ -47,12 +47,12 @@ static int show(void (*print)(struct buffer *out), const char *heading)
 }
 
 static const char usage[] =
-    "Usage: torcd [PORT | FILE] [--config FILE] [--SETTING VALUE ...]\n"
-    "       torcd --hash-password      (reads it from standard input, prints its hash)\n"
-    "       torcd --verify-table FILE  (checks a .sst or .blob file; exits with 65 if damaged)\n"
+    "Usage: torcd [server] [PORT | FILE] [--config FILE] [--SETTING VALUE ...]\n"
+    "       torcd --hash-password      (reads standard input, prints the hash)\n"
+    "       torcd --verify-table FILE  (checks a .sst or .blob file; 65 if damaged)\n"
     "The Torc key-value server. Settings come from flags, else from the environment\n"
     "(TORC_DATA_DIR=...), else from the file, else they have the value in brackets.\n"
-    "The file may be a redis.conf or valkey.conf.\n\n";
+    "The file may be a redis.conf or valkey.conf.\n";
 
 /* The hash of the line on standard input, to be put into the settings. */
 static int print_hash(void)

@@ -1,7 +1,7 @@
 /* Settings judged together, and described for people. */
-#include <ctype.h>
-#include <stdio.h>
+#include <string.h>
 
+#include "base/check.h"
 #include "base/plural.h"
 #include "base/status.h"
 #include "node/config.h"
@@ -122,54 +122,198 @@ int config_check(const struct settings *s, char error[CONFIG_ERROR_BYTES])
     return st < 0 ? st : check_cluster(s, error);
 }
 
-static void append_default(const struct config_row *row, struct buffer *out)
+#define HELP_COLUMNS 80
+#define HELP_INDENT  6
+
+/* The sections of `torcd --help` and docs/settings.md. Each setting is in exactly one. */
+static const struct topic {
+    const char *title, *names;
+    const char *shared_help; /* NULL: each setting is described by itself */
+} topics[] = {
+    {"Common settings",
+     "port address data-dir password maxmemory fsync redis-mode node-id join expect cluster-secret "
+     "http-address",
+     NULL},
+    {"Clients",
+     "redis-version advertise-endpoint sentinel-names sentinel-login max-clients timeout "
+     "tcp-keepalive tcp-backlog notify-keyspace-events dbs",
+     NULL},
+    {"New clusters", "partitions replicas mode read-quorum write-quorum election-timeout", NULL},
+    {"Cluster members",
+     "peer-port peer-address advertise-host cluster-secret-file zone weight virtual-nodes "
+     "cluster-timeout peer-timeout max-clock-skew peer-output-bytes-max peer-input-bytes-max "
+     "pubsub-peer-bytes",
+     NULL},
+    {"Access and auditing",
+     "protected-mode acl-file acl-stale-max disabled-commands audit-log-file audit-log "
+     "audit-log-keys audit-log-required",
+     NULL},
+    {"TLS",
+     "tls tls-cert-file tls-key-file tls-ca-cert-file tls-auth-clients tls-auth-clients-user "
+     "peer-tls peer-tls-ca-cert-file peer-tls-expired",
+     NULL},
+    {"Memory", "maxmemory-policy table-memory cache-memory block-cache-memory client-output-memory",
+     NULL},
+    {"Disk and snapshots",
+     "persistence log-bytes-max log-segment-bytes cold-rewrite-after snapshot-every snapshot-dir "
+     "snapshot-keep save",
+     NULL},
+    {"Process", "shards io-threads io-backend shutdown-timeout", NULL},
+    {"Limits",
+     "key-bytes-max value-bytes-max multi-bytes-max cluster-command-bytes-max proto-max-bulk-len "
+     "query-buffer-bytes client-output-buffer-limit pipelined-commands-max script-time-max "
+     "script-memory-max script-cache-bytes pubsub-patterns-max pubsub-subscriptions-max "
+     "tracking-table-max-keys",
+     NULL},
+    {"Logs and monitoring",
+     "log-level log-file http-port slowlog-log-slower-than slowlog-max-len "
+     "latency-monitor-threshold",
+     NULL},
+    {"etcd's API", "etcd-address etcd-port etcd-keyspace etcd-history", NULL},
+    {"Recovery and debugging",
+     "heal-damage accept-moved-data found-anew accept-corrupt-log emergency-login "
+     "enable-debug-command debug-tiny-nodes",
+     NULL},
+    {"Redis' encodings",
+     "hash-max-listpack-entries hash-max-listpack-value list-max-listpack-size list-compress-depth "
+     "set-max-intset-entries set-max-listpack-entries set-max-listpack-value "
+     "zset-max-listpack-entries zset-max-listpack-value stream-node-max-entries "
+     "stream-node-max-bytes hll-sparse-max-bytes",
+     SETTING_OF_ENCODINGS},
+};
+
+static unsigned take_setting(struct slice *names)
 {
-    buffer_append_str(out, row->initial[0] == '\0' ? "empty" : row->initial);
+    int index = config_find(slice_word(names));
+    CHECK(index >= 0);
+    return (unsigned)index;
+}
+
+static const char *default_text(unsigned index)
+{
+    const char *initial = config_rows[index].initial;
+    /* The table has only the lower bound of this default. */
+    if (index == CONFIG_INDEX_cluster_command_bytes_max)
+        return "8mb to 64mb";
+    return initial[0] == '\0' ? "empty" : initial;
+}
+
+static void append_wrapped(struct slice text, struct buffer *out)
+{
+    size_t column = 0;
+    while (text.len > 0) {
+        struct slice word = slice_word(&text);
+        if (column > 0 && column + 1 + word.len > HELP_COLUMNS) {
+            buffer_append_u8(out, '\n');
+            column = 0;
+        }
+        int spaces = column == 0 ? HELP_INDENT : 1;
+        buffer_printf(out, "%*s%.*s", spaces, "", (int)word.len, (const char *)word.data);
+        column += (size_t)spaces + word.len;
+    }
+    buffer_append_u8(out, '\n');
+}
+
+static void append_topic_help(const struct topic *topic, struct buffer *out)
+{
+    buffer_printf(out, "\n%s:\n", topic->title);
+    for (struct slice names = slice_str(topic->names); names.len > 0;) {
+        unsigned index = take_setting(&names);
+        const struct config_row *row = &config_rows[index];
+        buffer_printf(out, "  --%s", row->name);
+        if (row->alias != NULL)
+            buffer_printf(out, ", --%s", row->alias);
+        buffer_append_u8(out, '\n');
+        if (topic->shared_help != NULL)
+            continue;
+        BUFFER_AUTO struct buffer text = {0};
+        buffer_printf(&text, "%s [%s]", row->help, default_text(index));
+        append_wrapped(buffer_slice(&text), out);
+    }
+    if (topic->shared_help != NULL)
+        append_wrapped(slice_str(topic->shared_help), out);
 }
 
 void config_help(struct buffer *out)
 {
-    for (unsigned i = 0; i < CONFIG_COUNT; i++) {
-        const struct config_row *row = &config_rows[i];
-        buffer_printf(out, "  --%s", row->name);
-        if (row->alias != NULL)
-            buffer_printf(out, ", --%s", row->alias);
-        buffer_printf(out, "\n      %s [", row->help);
-        append_default(row, out);
-        buffer_append_str(out, "]\n");
+    for (size_t i = 0; i < ARRAY_SIZE(topics); i++)
+        append_topic_help(&topics[i], out);
+}
+
+static void append_bound(enum config_kind kind, int64_t value, struct buffer *out)
+{
+    static const char *const sizes[] = {"b", "kb", "mb", "gb"};
+    const char *unit = kind == KIND_SECONDS ? "s" : kind == KIND_MILLIS ? "ms" : "";
+    if (kind == KIND_BYTES) {
+        size_t size = 0;
+        for (; value > 0 && value % 1024 == 0 && size + 1 < ARRAY_SIZE(sizes); size++)
+            value /= 1024;
+        unit = sizes[size];
+    }
+    buffer_printf(out, "%lld%s", (long long)value, unit);
+}
+
+/* A shorter form of config_allowed(), whose phrases are part of error replies. */
+static void append_values(unsigned index, struct buffer *out)
+{
+    const struct config_row *row = &config_rows[index];
+    /* The parser accepts more, so that server_founding() can refuse it with advice. */
+    int64_t max = index == CONFIG_INDEX_expect ? 5 : row->max;
+    char allowed[CONFIG_ERROR_BYTES / 2];
+    if (row->kind == KIND_BOOL) {
+        buffer_append_str(out, "yes, no");
+    } else if (max == 0) {
+        config_allowed(index, allowed, sizeof(allowed));
+        const char *list = strstr(allowed, ": ");
+        buffer_append_str(out, list != NULL ? list + 2 : allowed);
+    } else if (row->kind == KIND_TEXT || row->kind == KIND_SECRET) {
+        buffer_printf(out, "text(%lld)", (long long)max);
+    } else if (max == INT64_MAX || max == row->min) {
+        buffer_append_str(out, max == row->min ? "only " : "from ");
+        append_bound(row->kind, row->min, out);
+    } else {
+        append_bound(row->kind, row->min, out);
+        buffer_append_str(out, "–");
+        append_bound(row->kind, max, out);
     }
 }
 
-static void append_environment_name(const char *name, struct buffer *out)
+static void append_names(const struct config_row *row, struct buffer *out)
 {
-    buffer_append_str(out, "TORC_");
-    for (; *name != '\0'; name++)
-        buffer_append_u8(out, *name == '-' ? '_' : (uint8_t)toupper(*name));
+    buffer_printf(out, "`%s`", row->name);
+    if (row->alias != NULL)
+        buffer_printf(out, " (`%s`)", row->alias);
+}
+
+static void append_topic_markdown(const struct topic *topic, struct buffer *out)
+{
+    static const char *const when[] = {
+        [WHEN_LIVE] = "live", [WHEN_START] = "restart", [WHEN_BIRTH] = "never"};
+    struct slice names = slice_str(topic->names);
+    buffer_printf(out, "\n## %s\n\n", topic->title);
+    if (topic->shared_help != NULL) {
+        buffer_printf(out, "These are accepted with %s: ", topic->shared_help);
+        while (names.len > 0) {
+            append_names(&config_rows[take_setting(&names)], out);
+            buffer_append_str(out, names.len > 0 ? ", " : ".\n");
+        }
+        return;
+    }
+    buffer_append_str(
+        out, "| Setting | Meaning | Default | Values | Changes |\n|---|---|---|---|---|\n");
+    while (names.len > 0) {
+        unsigned index = take_setting(&names);
+        const struct config_row *row = &config_rows[index];
+        buffer_append_str(out, "| ");
+        append_names(row, out);
+        buffer_printf(out, " | %s | %s | ", row->help, default_text(index));
+        append_values(index, out);
+        buffer_printf(out, " | %s |\n", when[row->when]);
+    }
 }
 
 void config_markdown(struct buffer *out)
 {
-    static const char *const when[] = {
-        [WHEN_LIVE] = "any time (`CONFIG SET`)",
-        [WHEN_START] = "at start",
-        [WHEN_BIRTH] = "when the data directory is made",
-    };
-    for (unsigned i = 0; i < CONFIG_COUNT; i++) {
-        const struct config_row *row = &config_rows[i];
-        char allowed[CONFIG_ERROR_BYTES / 2];
-        config_allowed(i, allowed, sizeof(allowed));
-        /* The parser accepts more, so that server_founding() can refuse it with advice. */
-        if (i == CONFIG_INDEX_expect)
-            snprintf(allowed, sizeof(allowed), "a number between 0 and 5 inclusive");
-        buffer_printf(out, "### `%s`\n\n", row->name);
-        buffer_append_u8(out, (uint8_t)toupper(row->help[0]));
-        buffer_printf(out, "%s.\n\n- Default: `%s`\n- Value: %s\n- May change: %s\n", row->help + 1,
-                      row->initial[0] == '\0' ? "\"\"" : row->initial, allowed, when[row->when]);
-        buffer_printf(out, "- Flag `--%s`, environment `", row->name);
-        append_environment_name(row->name, out);
-        buffer_append_str(out, "`");
-        if (row->alias != NULL)
-            buffer_printf(out, ", Redis' name `%s`", row->alias);
-        buffer_append_str(out, "\n\n");
-    }
+    for (size_t i = 0; i < ARRAY_SIZE(topics); i++)
+        append_topic_markdown(&topics[i], out);
 }

@@ -85,7 +85,7 @@
       "expect or this node's client address: the nodes to bootstrap; also spelled seeds, peers")   \
     X(INT, expect, "expect", NULL, "0", 0, 64, NULL, START,                                        \
       "for new nodes: bootstrap a cluster when exactly this many nodes with this setting have "    \
-      "found one another (at most 5); 0: join an existing cluster, or run standalone")             \
+      "found one another (at most 5); 0: join an existing cluster, or be a single node")           \
     X(ENUM, mode, "mode", NULL, "strong", 0, 0, "strong|quorum", START,                            \
       "for new nodes that bootstrap a cluster (expect): the mode of keyspaces 0 to 15. quorum: "   \
       "without leaders, and writes go on while nodes are down; implied by read-quorum and "        \
@@ -136,14 +136,14 @@
       64 << 20, NULL, LIVE,                                                                        \
       "longest command, transaction or value in a cluster. Unless it is given, it grows to a "     \
       "32nd of the smallest member's memory or maxmemory, at most 64mb. Lower it for links "       \
-      "below 1 Gbit/s")                                                                            \
+      "below 1 Gbit/s. A script or transaction writes at most 60mb to a partition")                \
     X(TEXT, data_dir, "data-dir", "dir", "./torc-data", 1, 1024, NULL, START,                      \
       "directory of the commit log, the cold tier and the node's identity")                        \
     X(TEXT, node_id, "node-id", NULL, "", 0, 64, NULL, BIRTH,                                      \
       "name of this node: letters, digits, . _ and -; empty: one is generated")                    \
     X(ENUM, fsync, "fsync", "appendfsync", "everysec", 0, 0, "always|everysec|never=no", START,    \
       "when a write is synced to disk: before its reply, once a second, or when the system "       \
-      "decides. With etcd-address, a standalone node defaults to always")                          \
+      "decides. With etcd-address, a single node defaults to always")                              \
     X(BOOL, persistence, "persistence", "appendonly", "yes", 0, 0, NULL, START,                    \
       "keep data on disk; no: in memory only, gone at exit")                                       \
     X(INT, shards, "shards", NULL, "0", 0, 64, NULL, START,                                        \
@@ -154,7 +154,7 @@
     X(INT, dbs, "dbs", "databases", "16", 16, 16, NULL, START,                                     \
       "numbered keyspaces that SELECT knows")                                                      \
     X(BYTES, maxmemory, "maxmemory", NULL, "0", 0, INT64_MAX, NULL, LIVE,                          \
-      "memory of the process; without persistence: memory for keys; "                              \
+      "memory target of the process; without persistence: memory for keys; "                       \
       "0: 7/16 of the machine's for tables and caches")                                            \
     X(ENUM, maxmemory_policy, "maxmemory-policy", NULL, "noeviction", 0, 0,                        \
       "noeviction|allkeys-lru|allkeys-lfu|allkeys-random|volatile-lru|volatile-lfu|"               \

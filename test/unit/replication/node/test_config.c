@@ -145,6 +145,11 @@ static void test_flags_of_other_stores(void **state)
         {"--seed-nodes", "[::1]:1", NULL, "join", "[::1]:1", "7400"},
         {"-protected-mode", "-port", "2", "protected-mode", "yes", "2"},
         {"--password", "-c", NULL, "password", "-c", "7400"},
+        {"server", NULL, NULL, "node-id", "", "7400"},
+        {"server", "8001", "--id=n1", "node-id", "n1", "8001"},
+        {"--db-path=/d", "server", "--address=h:1", "data-dir", "/d", "1"},
+        {"--protected-mode", "server", "-p=1", "protected-mode", "yes", "1"},
+        {"--id", "server", "server", "node-id", "server", "7400"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         struct settings *s = settings_new();
@@ -157,6 +162,9 @@ static void test_flags_of_other_stores(void **state)
     struct settings *s = settings_new();
     assert_int_equal(load(s, "db-path = /d\n", NULL, NULL, NULL, NULL), ST_INVALID);
     assert_non_null(strstr(error, "did you mean 'data-dir'?"));
+    assert_int_equal(load(s, NULL, NULL, "client", NULL, NULL), ST_INVALID);
+    assert_int_equal(load(s, NULL, NULL, "--password", "my", "server"), ST_INVALID);
+    assert_non_null(strstr(error, "Quote a password"));
     settings_unref(s);
 }
 
@@ -612,19 +620,45 @@ static void test_defaults_follow_the_machine(void **state)
     settings_unref(s);
 }
 
+static unsigned occurrences(const struct buffer *page, const char *before, const char *name,
+                            const char *after)
+{
+    char text[CONFIG_NAME_BYTES_MAX + 8];
+    size_t len = (size_t)snprintf(text, sizeof(text), "%s%s%s", before, name, after);
+    unsigned count = 0;
+    for (size_t at = 0; at + len <= page->len; at++)
+        count += memcmp(page->data + at, text, len) == 0;
+    return count;
+}
+
 static void test_documents_name_every_setting(void **state)
 {
     BUFFER_AUTO struct buffer help = {0}, markdown = {0};
     config_help(&help);
     config_markdown(&markdown);
     for (unsigned i = 0; i < CONFIG_COUNT; i++) {
-        char text[CONFIG_NAME_BYTES_MAX + 8];
-        snprintf(text, sizeof(text), "--%s", config_name(i));
-        assert_non_null(memmem(help.data, help.len, text, strlen(text)));
-        snprintf(text, sizeof(text), "### `%s`\n", config_name(i));
-        assert_non_null(memmem(markdown.data, markdown.len, text, strlen(text)));
+        const char *name = config_name(i);
+        if (occurrences(&help, "\n  --", name, "\n") + occurrences(&help, "\n  --", name, ",") != 1)
+            fail_msg("%s must be in exactly one topic of config_doc.c", name);
+        assert_int_equal(occurrences(&markdown, "`", name, "`"), 1);
     }
-    assert_non_null(memmem(markdown.data, markdown.len, "TORC_DATA_DIR", 13));
+    assert_int_equal(occurrences(&markdown, "| 64mb | ", "16mb–1gb", " | restart |"), 1);
+}
+
+static void test_help_begins_with_a_dozen_settings(void **state)
+{
+    static const char start[] = "\nCommon settings:\n  --port\n";
+    BUFFER_AUTO struct buffer help = {0};
+    config_help(&help);
+    assert_memory_equal(help.data, start, strlen(start));
+    for (size_t at = 0, column = 0; at < help.len; at++) {
+        column = help.data[at] == '\n' ? 0 : column + 1;
+        assert_in_range(column, 0, 80);
+    }
+    const uint8_t *end = memmem(help.data, help.len, "\n\n", 2);
+    assert_non_null(end);
+    help.len = (size_t)(end - help.data);
+    assert_int_equal(occurrences(&help, "\n  --", "", ""), 12);
 }
 
 int main(void)
@@ -651,6 +685,7 @@ int main(void)
         cmocka_unit_test(test_sizes_leave_room_on_a_small_machine),
         cmocka_unit_test(test_defaults_follow_the_machine),
         cmocka_unit_test(test_documents_name_every_setting),
+        cmocka_unit_test(test_help_begins_with_a_dozen_settings),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
