@@ -105,11 +105,11 @@ ALONE = {"Flask-Limiter: reset()"}
 
 HEAD = """# Libraries on top of Redis
 
-These %d libraries run unchanged on a standalone node and on a cluster of three nodes. Many of the npm libraries are also tested with
-cluster clients. [Queues](queues.md) has the settings for job queues.
+These %d libraries run unchanged on a single node and on a cluster of three nodes. Many of the npm libraries are also tested with
+cluster clients. [Queues](queues.md) has the settings for job queues. Each is listed with the version tested.
 
-| Library | Version | Source | Purpose | Works |
-|---|---|---|---|---|
+| Purpose | From npm | From Debian |
+|---|---|---|
 """
 
 
@@ -127,10 +127,6 @@ def packages(program):
     return [library.package for library in LIBRARIES if library.program == program and library.package] + ALSO_NEEDED.get(program, [])
 
 
-def source(library):
-    return "Debian" if library.package else "npm"
-
-
 def version(library):
     if library.package:
         found = subprocess.run(["dpkg-query", "-W", "-f", "${Version}", library.package], capture_output=True, text=True)
@@ -144,20 +140,21 @@ def whole(library):
     return library.name.split(": ")[0]
 
 
-def verdict(parts):
-    return "; ".join(["yes"] + ["%s: standalone, or with `PARTITIONS 1`" % part.name.split(": ")[1] for part in parts if part.name in ALONE])
+def listed(libraries):
+    versions = {whole(library): version(library) for library in libraries}
+    return ", ".join("%s %s" % (name, versions[name]) for name in sorted(versions, key=str.lower))
 
 
 def document():
-    """Returns the text of docs/libraries.md: a row per library, which notes any parts that work only standalone."""
-    parts = collections.defaultdict(list)
-    for library in LIBRARIES:
-        parts[whole(library)].append(library)
-    rows = sorted(parts.items(), key=lambda row: (row[1][0].kind, row[0].lower()))
-    return HEAD % len(rows) + "".join(
-        "| %s | %s | %s | %s | %s |\n" % (name, version(each[0]), source(each[0]), each[0].kind, verdict(each)) for name, each in rows)
+    """Returns the text of docs/libraries.md: a row per purpose, then the parts that don't work with spread keys."""
+    firsts = {whole(library): library for library in reversed(LIBRARIES)}.values()
+    text = HEAD % len(firsts)
+    for kind in sorted({library.kind for library in firsts}):
+        row = [library for library in firsts if library.kind == kind]
+        text += "| %s | %s | %s |\n" % (kind, listed(each for each in row if not each.package), listed(each for each in row if each.package))
+    return text + "".join("\n%s's `%s` needs a single node, or `PARTITIONS 1`.\n" % tuple(name.split(": ")) for name in sorted(ALONE))
 
 
 def without_debian(text):
     """Returns the page without the versions of Debian's packages, which vary by machine."""
-    return re.sub(r"\| [^|]* \| Debian \|", "| Debian |", text)
+    return re.sub(r"(?m) [\d.]*(?=(,[^|\n]*)? \|$)", "", text)
