@@ -190,10 +190,10 @@ static int serve(struct settings *settings, bool is_backup)
         log_file_tell("torcd: %s", error);
         return EXIT_USAGE;
     }
-    if (server_start(settings, is_backup, no_io_uring, &server, error) < 0) {
+    st = server_start(settings, is_backup, no_io_uring, &server, error);
+    if (st < 0) {
         log_file_tell("torcd: %s", error);
-        /* server_founding() may have withdrawn an inferred mode */
-        return config_check(settings, error) < 0 ? EXIT_USAGE : EXIT_FAILURE;
+        return st == ST_SETTING ? EXIT_USAGE : EXIT_FAILURE;
     }
     int status = server != NULL ? server_run(server) : EXIT_SUCCESS;
     server_free(server);

@@ -129,12 +129,12 @@ static int birth_check(struct datadir *dir, const struct settings *s,
     if (s->source[CONFIG_INDEX_partitions] != FROM_DEFAULT && dir->partitions != partitions) {
         describe(error, "data directory %s has %u partitions, not %u: that can't change", dir->path,
                  partitions, dir->partitions);
-        return ST_INVALID;
+        return ST_SETTING;
     }
     if (s->source[CONFIG_INDEX_node_id] != FROM_DEFAULT && strcmp(dir->name, name) != 0) {
         describe(error, "data directory %s belongs to node '%s', not '%s'", dir->path, name,
                  dir->name);
-        return ST_INVALID;
+        return ST_SETTING;
     }
     dir->partitions = partitions;
     strcpy(dir->name, name);
@@ -383,7 +383,7 @@ static int anew_load(struct datadir *dir, const struct settings *s, char error[D
                  "found-anew: data directory %s belongs to no cluster, so there is nothing to "
                  "leave: start without it",
                  dir->path);
-        return ST_INVALID;
+        return ST_SETTING;
     }
     if (ours && dir->identity.actor != 0) { /* else it was restored since */
         log_event(

@@ -15,6 +15,7 @@ struct server;
 
 /* no_io_uring: why clients can't be served by it, as loop_probe() said before the first thread
  * began; "": they can. `error` says in one sentence for a person why the server can't start.
+ * ST_SETTING: another start with these settings would fail too.
  * *ret_server is NULL if it was told to stop while it waited for advertise-host.
  * is_backup: --role backup, which refuses a start that can't lead to joining the primary. */
 int server_start(struct settings *settings, bool is_backup, const char *no_io_uring,

@@ -84,7 +84,7 @@ static int join_check(const struct cluster_peers *p, char error[CONFIG_ERROR_BYT
             snprintf(error, CONFIG_ERROR_BYTES,
                      "join: '%.*s' is not an address: it should be host:port, as 10.0.0.3:7401",
                      (int)text.len, (const char *)text.data);
-            return ST_INVALID;
+            return ST_SETTING;
         }
         others += peer_address_parse(text, &address) < 0 || !peers_at(p->peers, &address);
     }
@@ -92,7 +92,7 @@ static int join_check(const struct cluster_peers *p, char error[CONFIG_ERROR_BYT
         return 0;
     snprintf(error, CONFIG_ERROR_BYTES,
              "join names only this node's own address (%s): name another node's", s->join);
-    return ST_INVALID;
+    return ST_SETTING;
 }
 
 struct seed {

@@ -74,7 +74,7 @@ static int check_count(const struct settings *s, unsigned count, char error[CONF
                  "peers: at most %u nodes can bootstrap a cluster together, not %u: give all nodes "
                  "a list of the first %u, and start those first. The others then join them",
                  CLUSTER_VOTERS_MAX, count, CLUSTER_VOTERS_MAX);
-        return ST_INVALID;
+        return ST_SETTING;
     }
     struct settings *implied = settings_clone(s);
     implied->expect = count;
@@ -102,12 +102,12 @@ int peer_list_read(const struct server *server, struct peer_list *ret_list,
     if (has_self && server->is_backup) {
         snprintf(error, CONFIG_ERROR_BYTES,
                  "--primary is this node's own address: name the other node");
-        return ST_INVALID;
+        return ST_SETTING;
     }
     if (!has_self || list.expect < 2)
         list = (struct peer_list){.expect = (unsigned)s->expect};
     else if (check_count(s, list.expect, error) < 0)
-        return ST_INVALID;
+        return ST_SETTING;
     *ret_list = list;
     return 0;
 }

@@ -22,6 +22,6 @@ struct peer_list {
 bool peer_list_next(const char **at, struct slice *ret_address);
 /* Whether this server listens for clients at `address`. Any thread. */
 bool peer_list_is_own(const struct server *server, const struct peer_address *address);
-/* Call once the client port is open. May block on DNS. On ST_INVALID, `error` has the reason. */
+/* Call once the client port is open. May block on DNS. On ST_SETTING, `error` has the reason. */
 int peer_list_read(const struct server *server, struct peer_list *ret_list,
                    char error[CONFIG_ERROR_BYTES]);

@@ -24,19 +24,19 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
                  "expect: at most %u nodes can bootstrap a cluster together, not %u: let %u "
                  "bootstrap it, and start the others without expect and with the same join",
                  CLUSTER_VOTERS_MAX, (unsigned)s->expect, CLUSTER_VOTERS_MAX);
-        return ST_INVALID;
+        return ST_SETTING;
     }
     if (asks && server->peer_list.expect < 2 && !promised && datadir_cluster(&server->dir) == 0) {
         if (inferred) { /* without a bootstrap, quorum sizes don't imply the mode and are invalid */
             server->settings->mode = MODE_STRONG;
-            return config_check(s, error);
+            return config_check(s, error) < 0 ? ST_SETTING : 0;
         }
         snprintf(error, CONFIG_ERROR_BYTES,
                  "%s is for empty nodes that bootstrap a cluster together: it needs expect and "
                  "join. A standalone node has strong keyspaces with one replica, and one that "
                  "joins a cluster has the cluster's keyspaces: start those without it",
                  s->mode == MODE_QUORUM ? "mode quorum" : "replicas");
-        return ST_INVALID;
+        return ST_SETTING;
     }
     if (inferred && datadir_cluster(&server->dir) == 0)
         log_event(LOG_NOTICE, "mode_chosen",
@@ -70,5 +70,5 @@ int server_founding_data(const struct server *server, bool has_data, char error[
              "Bootstrap the cluster with empty directories, and copy the keys with torc export and "
              "torc import",
              server->dir.path);
-    return ST_EXISTS;
+    return ST_SETTING;
 }
