@@ -171,6 +171,10 @@ package: build ## a .deb and a tarball, in build/release/package
 docker-build: ## the image of deploy/Dockerfile, with docker or podman (IMAGE=torc names it; ARGS passes flags)
 	@tools/docker-build $(IMAGE) $(ARGS)
 
+.PHONY: docker-run
+docker-run: ## the three nodes of deploy/compose.yaml, until Ctrl-C (ARGS=--detach: in the background)
+	@exec tools/docker-run $(ARGS)
+
 ## Housekeeping
 .PHONY: format fmt
 format fmt: ## applies .clang-format

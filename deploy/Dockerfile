@@ -3,7 +3,7 @@
 #   make docker-build        (which runs: docker build -f deploy/Dockerfile -t torc .)
 #   docker run -p 7400:7400 -v torc:/var/lib/torc -e TORC_PASSWORD=... torc
 #
-# deploy/compose.yaml starts three of them as a cluster.
+# deploy/compose.yaml (make docker-run) starts three of them as a cluster, and needs openssl in the image.
 FROM debian:12 AS build
 COPY tools/deps /src/tools/deps
 RUN /src/tools/deps package
@@ -18,7 +18,7 @@ COPY --from=build /src/build/release/package/torc_*.deb /tmp/
 RUN useradd --system --uid 999 --home-dir /var/lib/torc --create-home --shell /usr/sbin/nologin torc \
     && apt-get -q update \
     && DEBIAN_FRONTEND=noninteractive apt-get -q -y --no-install-recommends install systemd-standalone-sysusers \
-        ca-certificates libcurl4 /tmp/torc_*.deb -o 'DPkg::Options::=--path-include=/usr/share/doc/torc/licenses*' \
+        ca-certificates libcurl4 openssl /tmp/torc_*.deb -o 'DPkg::Options::=--path-include=/usr/share/doc/torc/licenses*' \
     && rm -rf /var/lib/apt/lists/* /tmp/torc_*.deb
 USER torc
 WORKDIR /var/lib/torc

@@ -1,12 +1,14 @@
-# Three nodes that found a cluster together; clients use any of the ports 7400, 7410 and 7420.
+# A cluster of three nodes. Clients use any of the ports 7400, 7410 and 7420. Start it with `make docker-run`, or:
 #
 #   export TORC_PASSWORD=... TORC_CLUSTER_SECRET=...     (16 bytes or more)
 #   docker compose -f deploy/compose.yaml up --build --detach
 #   docker compose -f deploy/compose.yaml exec n1 torc status
 #
-# On one machine this shows how it works and survives no loss of the machine: in earnest each node has its
-# own, and a zone that says which others fail with it. Clients of Redis Cluster are told the names n1, n2
-# and n3: those resolve inside of this network only; plain clients need one address.
+# The status page is at https://localhost:7402/ (also 7412 and 7422), for this machine only. Accept its
+# self-signed certificate, and log in as "default" with TORC_PASSWORD.
+#
+# This cluster does not survive the loss of its machine. In production, give each node its own.
+# Clients in Cluster or Sentinel mode are told the containers' IP addresses, so run them in this network.
 x-node: &node
   image: torc
   pull_policy: never # n1 builds it
@@ -15,6 +17,20 @@ x-node: &node
   stop_grace_period: 60s
   ulimits:
     nofile: 65536
+  # To a container the host is another machine, so the status page needs HTTPS. A node without a certificate makes one.
+  entrypoint:
+    - sh
+    - -ec
+    - |
+      if [ -z "$${TORC_TLS_CERT_FILE+set}" ] && ! grep -Eqs '^[^;#]*(tls.cert.file|include)' /etc/torc/torc.conf; then
+        export TORC_TLS_CERT_FILE=/var/lib/torc/status-page.pem
+        openssl x509 -in "$$TORC_TLS_CERT_FILE" -checkend 0 > /dev/null 2>&1 ||
+          openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -subj /CN=localhost \
+            -addext subjectAltName=DNS:localhost,IP:127.0.0.1 -keyout "$$TORC_TLS_CERT_FILE" -out "$$TORC_TLS_CERT_FILE" ||
+          unset TORC_TLS_CERT_FILE
+      fi
+      exec torcd --config /etc/torc/torc.conf "$$@"
+    - torcd
 
 x-environment: &environment
   TORC_PASSWORD: ${TORC_PASSWORD:?set a password for clients}
@@ -29,17 +45,17 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    ports: ["7400:7400"]
+    ports: ["7400:7400", "127.0.0.1:7402:7402"]
     volumes: ["n1:/var/lib/torc"]
     environment: {<<: *environment, TORC_NODE_ID: n1, TORC_ADVERTISE_HOST: n1, TORC_ZONE: a}
   n2:
     <<: *node
-    ports: ["7410:7400"]
+    ports: ["7410:7400", "127.0.0.1:7412:7402"]
     volumes: ["n2:/var/lib/torc"]
     environment: {<<: *environment, TORC_NODE_ID: n2, TORC_ADVERTISE_HOST: n2, TORC_ZONE: b}
   n3:
     <<: *node
-    ports: ["7420:7400"]
+    ports: ["7420:7400", "127.0.0.1:7422:7402"]
     volumes: ["n3:/var/lib/torc"]
     environment: {<<: *environment, TORC_NODE_ID: n3, TORC_ADVERTISE_HOST: n3, TORC_ZONE: c}
 

@@ -28,6 +28,14 @@ spec:
         fsGroup: 999
         seccompProfile:
           type: RuntimeDefault
+      # Both rules are preferences, so that pods also run where there are no zones, or too few machines.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: torc
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
