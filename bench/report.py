@@ -479,19 +479,9 @@ def page(results: Result, earlier: str = "") -> str:
 
 def readme(results: Result, earlier: str) -> str:
     """Replaces the text between the README's markers with the headline."""
-    machine, groups = results["machine"], dict[str, list[Result]]()
-    for case in results["parts"]["headline"]["cases"]:
-        groups.setdefault(case["group"], []).append(case)
-    items = []
-    for group, cases in groups.items():
-        peers = [f"{name} {machine['versions'][name]}" for name in cases[0]["rounds"] if name != "Torc"]
-        beside = ("the faster of " if len(peers) > 1 else "") + " and ".join(peers)
-        replicas = " with two asynchronous replicas" if group == "Three nodes" else ""
-        cached = ", with the files in the page cache" if group == "Beyond memory" else ""
-        figures = "; ".join(f"{case['title']} {to_fastest_peer(case).text()}" for case in cases)
-        items.append(text(f"- {group}, against {beside}{replicas}{cached}: {figures}.").replace("\n", "\n  "))
-    blocks = [text(f"""Torc's throughput divided by a peer's, with 50 clients and all processes on the same {machine['cores']} cores.
-                   Parentheses hold the range of the rounds; "even" means that it includes 1."""),
-              "\n".join(items), f"{CHART}(docs/images/speed.svg)",
-              "[The benchmarks](docs/BENCHMARKS.md) have the rates, the method and more cases; `make bench` repeats them."]
+    rows = [[f"{case['group']}: {case['title']}", fastest_peer(case), to_fastest_peer(case).text()]
+            for case in results["parts"]["headline"]["cases"]]
+    blocks = [table(["Load", "Peer", "Throughput, Torc÷peer (range)"], rows, labels=2),
+              text(f"""50 clients and all servers share {results['machine']['cores']} cores, and files are in the page cache. On three nodes
+                   the peer replicates asynchronously. See [the benchmarks](docs/BENCHMARKS.md).""")]
     return "\n\n".join([earlier.partition(README_BEGIN)[0] + README_BEGIN, *blocks, README_END + earlier.partition(README_END)[2]])
