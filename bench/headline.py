@@ -1,4 +1,4 @@
-"""The ten comparisons that open the page. A row that fails or runs out of time is left out, and the other rows are still measured."""
+"""The comparisons that open the page. A row that fails or runs out of time is left out, and the other rows are still measured."""
 import contextlib
 import dataclasses
 import functools
@@ -11,7 +11,7 @@ import costs
 import datatypes
 from parts import (NO_REWRITE, SMALL_MEMORY, Figures, Load, Plan, Result, alternate, bench, fill, into_page_cache, redis_benchmark,
                    running)
-from servers import ERRORS, Failed, Kvrocks, RedisWithReplicas, Server, Torc, TorcCluster, ask, wait_until
+from servers import ERRORS, Failed, Kvrocks, RedisWithReplicas, Server, Torc, TorcAsOneRedis, TorcCluster, ask, wait_until
 
 KEYS = 1_000_000
 CLUSTER_KEYS = 100_000
@@ -68,11 +68,12 @@ def beyond_memory(plan: Plan) -> typing.Iterator[list[Server]]:
 
 
 @contextlib.contextmanager
-def three_nodes(plan: Plan) -> typing.Iterator[list[Server]]:
+def three_nodes(plan: Plan, kind: type[TorcCluster] = TorcCluster) -> typing.Iterator[list[Server]]:
     name, program = ("Valkey", plan.programs.valkey) if plan.programs.valkey else ("Redis", plan.programs.redis)
-    with running(TorcCluster(plan.programs), [RedisWithReplicas(name, program, *NO_REWRITE)]) as servers:
+    with running(kind(plan.programs), [RedisWithReplicas(name, program, *NO_REWRITE)]) as servers:
         wait_until("transactions", lambda: ask(servers[0].ports[0], "MSET a 1 b 1"))
-        wait_until("settled leaders", lambda: costs.leaders_stay(servers[0], 2))
+        if kind is TorcCluster:  # TorcAsOneRedis waits for that when it starts
+            wait_until("settled leaders", lambda: costs.leaders_stay(servers[0], 2))
         for server in servers:
             fill(plan, server, plan.size(CLUSTER_KEYS))
         yield servers
@@ -81,15 +82,16 @@ def three_nodes(plan: Plan) -> typing.Iterator[list[Server]]:
 def groups(plan: Plan) -> list[Group]:
     keys, few, servers = plan.size(KEYS), plan.size(CLUSTER_KEYS), 3 if plan.programs.valkey else 2
     cold = f"torc bench get -P 16 --keys {keys} --value-bytes {COLD_VALUE_BYTES}"
+    replicated = {"GET": f"torc bench get --keys {few}", "SET": f"torc bench set --keys {few}",
+                  "MSET of 10": f"redis-benchmark -r {few} MSET" + " key:N VALUE" * 10}
     every = [
         Group("One node", one_node, servers, 15, {
             "GET": f"torc bench get --keys {keys}", "SET": f"torc bench set --keys {keys}",
             "pipelined GET": f"torc bench get -P 16 --keys {keys}", "pipelined SET": f"torc bench set -P 16 --keys {keys}"}),
         Group("Large sorted set", sorted_set, servers, 25, {"pipelined ZADD": f"redis-benchmark -P 16 -r {keys} ZADD zset N element:N"}),
         Group("Beyond memory", beyond_memory, 2, 40, {"pipelined GET, uniform": cold, "pipelined GET, zipf": f"{cold} --spread zipf"}),
-        Group("Three nodes", three_nodes, 2, 15, {
-            "GET": f"torc bench get --keys {few}", "SET": f"torc bench set --keys {few}",
-            "MSET of 10": f"redis-benchmark -r {few} MSET" + " key:N VALUE" * 10})]
+        Group("Three nodes", three_nodes, 2, 15, replicated),
+        Group("Three nodes as one Redis", functools.partial(three_nodes, kind=TorcAsOneRedis), 2, 15, replicated)]
     return [group for group in every if plan.programs.kvrocks or group.start is not beyond_memory]
 
 

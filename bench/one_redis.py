@@ -8,10 +8,9 @@ import subprocess
 import time
 
 import costs
-import jobs
 from costs import KEY, PAIR
 from parts import NO_REWRITE, PROBE_KEYS, Load, Plan, Result, Rounds, alternate, bench, check_keys, fill, write
-from servers import WAIT_S, Failed, Redis, RedisWithReplicas, Server, TorcAsOneRedis, ask, wait_until
+from servers import WAIT_S, Failed, RedisWithReplicas, Server, TorcAsOneRedis, ask, wait_until
 
 ALWAYS = *NO_REWRITE, "--appendfsync", "always"
 SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('INCR', KEYS[2])"
@@ -30,11 +29,6 @@ def commands(plan: Plan, torc: Server, keys: int) -> list[Result]:
         loads = [("SET", 30_000, "SET" + PAIR), ("SET, depth 16", 160_000, "-P 16 SET" + PAIR), ("MSET of 10", 16_000, "MSET" + PAIR * 10),
                  ("HSET", 24_000, f"HSET hash:{KEY} field VALUE"), ("Script of two keys", 20_000, f"EVALSHA {sha} 2 {KEY} n:{KEY} VALUE")]
         return [costs.case(plan, [torc, peer], title, requests, f"-r {keys} {command}", fixed=True) for title, requests, command in loads]
-
-
-def bullmq(plan: Plan, torc: Server) -> Result:
-    with Redis("Redis", plan.programs.redis, *ALWAYS) as redis:
-        return jobs.case(plan, "BullMQ", {server.name: (server, 0) for server in (torc, redis)}, min(2, plan.round_s()))
 
 
 def pipelined_set(plan: Plan, torc: Server, keys: int) -> Result:
@@ -69,7 +63,7 @@ def measure(plan: Plan) -> Result:
     with torc:
         torc.wait_master()
         wait_until("a spread database", lambda: ask(torc.ports[0], f"KEYSPACE ALTER {SPREAD_DB} PARTITIONS ALL FLUSH"))
-        return {"keys": keys, "cases": commands(plan, torc, keys), "bullmq": bullmq(plan, torc),
+        return {"keys": keys, "cases": commands(plan, torc, keys),
                 "pipelined": pipelined_set(plan, torc, keys), "probe_keys": PROBE_KEYS, "failover": failover(plan, torc)}
 
 

@@ -28,7 +28,7 @@ class Ratio(typing.NamedTuple):
         return round(self.low, 2) <= 1 <= round(self.high, 2)
 
     def text(self, emphasis: str = "**") -> str:
-        return f"{emphasis}{'even' if self.is_even() else digits(self.middle)}{emphasis} ({digits(self.low)}–{digits(self.high)})"
+        return f"{emphasis}{digits(self.middle)}{emphasis} ({digits(self.low)}–{digits(self.high)})"
 
 
 def paired(ours: list[Figures], theirs: list[Figures], figure: str = "per_s") -> Ratio:

@@ -1,21 +1,25 @@
 """Turns the raw figures of a run into docs/BENCHMARKS.md. The text states methods only, so it holds whatever the figures are."""
+import pathlib
 import re
 import statistics
 import textwrap
 import typing
 
-from parts import Result
+from parts import Figures, Result
 from ratios import cpu_ratio, cpu_us, fastest_peer, median, paired, to_fastest_peer
 
 MIB = 1 << 20
 README_BEGIN, README_END = "<!-- bench/run writes from here -->", "<!-- to here -->"
 CHART = "![Torc's throughput relative to its peers]"
+BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose figures come from other commands
+UNMEASURED = "This run did not measure it."
+QUOTED = "These rows come from the sections that they link to. etcd is the peer with Torc's guarantees."
 Blocks = list[str]  # paragraphs, tables and commands
 
 
 def text(words: str) -> str:
-    """A paragraph. No line breaks inside `code`."""
-    words = re.sub("`.*?`", lambda code: code[0].replace(" ", "\0"), " ".join(words.split()))
+    """A paragraph. No line breaks inside `code` or a link."""
+    words = re.sub(r"`.*?`|\[.*?\]", lambda code: code[0].replace(" ", "\0"), " ".join(words.split()))
     return textwrap.fill(words, 130, break_long_words=False, break_on_hyphens=False).replace("\0", " ")
 
 
@@ -33,56 +37,62 @@ def rounds_line(part: Result) -> str:
     return f"Rounds: {len(every[0])}, of {span} s."
 
 
+def with_best_peer(part: Result, cost: typing.Callable[[list[Figures]], float]) -> Result:
+    """Where both Redis and Valkey were measured, each case keeps the one of lower cost, as "peer"."""
+    if list(part["cases"][0]["rounds"]) != ["Torc", "Redis", "Valkey"]:
+        return part
+    cases = []
+    for case in part["cases"]:
+        torc, *peers = case["rounds"].values()
+        cases.append({**case, "rounds": {"Torc": torc, "peer": min(peers, key=cost)}})
+    return {**part, "cases": cases}
+
+
 def comparison(part: Result, program: str | None = "torc bench") -> Blocks:
     """A row for each case: requests a second, the first server's ratio to each other one, and CPU time."""
+    part = with_best_peer(part, lambda rounds: -median(rounds))
     first, *others = names = list(part["cases"][0]["rounds"])
     rows = []
     for case in part["cases"]:
         rounds = case["rounds"]
-        rows.append([case["title"], f"`{case['command'].removesuffix(part['common']).strip()}`",
-                     *(f"{median(rounds[name]):,.0f}" for name in names), *(paired(rounds[first], rounds[name]).text() for name in others),
+        rows.append([case["title"], *(f"{median(rounds[name]):,.0f}" for name in names),
+                     *(paired(rounds[first], rounds[name]).text() for name in others),
                      "/".join(f"{cpu_us(rounds[name]):.1f}" for name in names)])
-    head = ["Load", "Arguments", *names, *(f"{first}÷{name}" for name in others), "CPU µs"]
-    command = f"Command: `{program} ARGUMENTS {part['common']}`." if program else ""
-    return [table(head, rows, labels=2), text(f"{command} {rounds_line(part)}")]
+    head = ["Requests/s", *names, *(f"{first}÷{name}" for name in others), "CPU µs"]
+    command = f"Load: `{program} ... {part['common']}`." if program else ""
+    return [table(head, rows), text(f"{command} {rounds_line(part)}")]
 
 
 def headline(part: Result) -> Blocks:
-    rows, commands = [], []
+    rows = []
     for case in part["cases"]:
         title, peer = f"{case['group']}: {case['title']}", fastest_peer(case)
         both = case["rounds"]["Torc"], case["rounds"][peer]
         rows.append([title, peer, *(f"{median(one):,.0f}" for one in both), to_fastest_peer(case).text(),
                      "/".join(f"{cpu_us(one):,.1f}" for one in both)])
-        commands.append([title, "`" + re.sub(r"( \S+ VALUE)\1+", r"\1 ...", case["command"]) + "`"])
     return [table(["Load", "Peer", "Torc, requests/s", "Peer, requests/s", "Torc÷peer (range)", "CPU µs, Torc/peer"], rows, labels=2),
             *([text(f"These rows failed or ran out of time: {'; '.join(part['missing'])}.")] if part["missing"] else []),
             f"{CHART}(images/speed.svg)",
-            text(f"Each load has 50 clients, and a pipeline has 16 requests. {rounds_line(part)} A warm-up comes first."),
+            text(f"A pipeline has 16 requests. {rounds_line(part)} A warm-up comes first."),
             text(f"""**One node** has {part['keys']:,} values of 100 bytes, and the **large sorted set** as many members. Torc has one
-                 shard. Both Redis and Valkey are measured, and the row shows the faster one."""),
+                 shard."""),
             text(f"""**Beyond memory**, {part['cold_bytes'] / MIB:,.0f} MiB of values are in Torc with `{part['flags']}`, and in Kvrocks
                  with `{part['kvrocks_flags']}`. The files are in the operating system's page cache, so these rows measure the
                  servers' read paths and not the device."""),
             text("""**Three nodes** of Torc have default settings, and the peer is a primary with two replicas. The guarantees differ:
                  Torc acknowledges a write when a majority has it, while the peer replicates asynchronously and can lose
                  acknowledged writes in a failover. `GET` and `SET` go to each key's leader. `MSET` goes to one node, and is a
-                 transaction across partitions. CPU time is the sum of all nodes."""),
-            table(["Load", "Command (`N` is `__rand_int__`, `VALUE` is 100 bytes)"], commands, labels=2)]
+                 transaction across partitions, except with
+                 [`redis-mode standalone`](one-redis.md), where a database is one partition.""")]
 
 
-def costs(part: Result, ratios: list[tuple[str, str]], module: str = "costs", clients: str = "50 clients") -> Blocks:
-    """A row for each case: each server's CPU time and wake-ups a request, and these ratios of CPU time."""
-    names, rows = list(part["cases"][0]["rounds"]), []
-    for case in part["cases"]:
-        rounds = case["rounds"]
-        cpu = {name: cpu_us(rounds[name]) for name in names}
-        rows.append([case["title"], *(f"{cpu[name]:,.2f}" for name in names),
-                     *(cpu_ratio(rounds[a], rounds[b]).text() for a, b in ratios),
-                     "/".join(f"{median(rounds[name], 'wakeups'):.3f}" for name in names)])
-    return [table(["CPU µs a request", *names, *map("÷".join, ratios), "Wake-ups a request"], rows),
-            text(f"""Lower is better. The load is `redis-benchmark` with {clients} (`bench/{module}.py`). Times and their ratios use
-                 the mean, so that a flush in one round counts. {rounds_line(part)}""")]
+def costs(part: Result, ratios: list[tuple[str, str]] | None = None) -> Blocks:
+    """A row for each case: each server's CPU time, and these ratios of it. The default is the first server's to each other one."""
+    part = with_best_peer(part, cpu_us)
+    names, ratios = list(part["cases"][0]["rounds"]), ratios or first_to_others(part)
+    rows = ([case["title"], *(f"{cpu_us(case['rounds'][name]):,.2f}" for name in names),
+             *(cpu_ratio(case["rounds"][a], case["rounds"][b]).text() for a, b in ratios)] for case in part["cases"])
+    return [table(["CPU µs a request", *names, *map("÷".join, ratios)], rows), rounds_line(part)]
 
 
 def first_to_others(part: Result) -> list[tuple[str, str]]:
@@ -91,17 +101,17 @@ def first_to_others(part: Result) -> list[tuple[str, str]]:
 
 
 def shards(part: Result) -> Blocks:
-    return [text(f"""Standalone servers with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes.
+    return [text(f"""Single nodes with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes.
                  `bench/instructions.py --shards 4` counts instructions instead of time."""),
             *costs(part, [(name, first) for first, name in first_to_others(part)])]
 
 
 def values(part: Result) -> Blocks:
     resident = ", ".join(f"{name} {size / MIB:,.0f} MiB" for name, size in part["resident_bytes"].items())
-    return [text(f"""The servers are set up as under [Method](#method), and get {part['keys']:,} small keys. Torc is then
+    return [text(f"""The servers get {part['keys']:,} small keys. Torc is then
                  restarted, so that its cold tier has them too. `INCR` goes to as many other keys. Large values overwrite 100 MB of each size
                  with over 1 GiB, which causes a flush. `PING` shows what any request costs."""),
-            *costs(part, first_to_others(part)),
+            *costs(part),
             text(f"Resident memory {part['rest_s']} s after these loads: {resident}.")]
 
 
@@ -113,14 +123,14 @@ def disk_writes(part: Result) -> Blocks:
 
 def export(part: Result) -> Blocks:
     rows = ([f"{one['keys']:,}", f"{one['export_s']:.2f}", f"{one['backup_s']:.2f}"] for one in part["rows"])
-    return [text(f"A standalone server with `{part['flags']}` has values of 100 bytes. Its files are in the page cache."),
+    return [text(f"A single node with `{part['flags']}` has values of 100 bytes. Its files are in the page cache."),
             table(["Keys", "`torc export` s", "`torc backup create` s"], rows, labels=0)]
 
 
 def replication(part: Result) -> Blocks:
     return [text(f"""All clients connect to one of three nodes with default settings, and write 100 bytes to {part['keys']:,} keys. An
-                 `MSET` is a transaction over the partitions of its keys. The figures are the sums of all nodes."""),
-            *costs(part, first_to_others(part))]
+                 `MSET` is a transaction over the partitions of its keys."""),
+            *costs(part)]
 
 
 def transactions(part: Result) -> Blocks:
@@ -128,8 +138,8 @@ def transactions(part: Result) -> Blocks:
     return [text(f"""Three nodes have default settings, [64 partitions](operations/cluster.md#choose-the-number-of-partitions), or
                  [one leader](operations/cluster.md#one-leading-node) for all partitions. The keyspace has `ATOMIC yes` and up to
                  {part['keys']:,} values of 100 bytes. All clients connect to one node: the leader, if there is only one. The peer is a
-                 primary with two asynchronous replicas and `appendfsync always`. The figures are the sums of three processes."""),
-            *costs(part, [(first, peer), *((name, first) for name in variants)], "transactions", "50 clients, or two at depth 32")]
+                 primary with two asynchronous replicas and `appendfsync always`. At depth 32 there are two clients."""),
+            *costs(part, [(first, peer), *((name, first) for name in variants)])]
 
 
 def idle(part: Result) -> Blocks:
@@ -142,7 +152,8 @@ def idle(part: Result) -> Blocks:
 
 def other_loads(part: Result) -> Blocks:
     return [text("""With `fsync always` (`appendfsync always` for the others), every reply waits for a sync. The script calls `INCR`
-                 and `EXPIRE`; its row shows the whole command."""),
+                 and `EXPIRE`;
+                 `redis-benchmark` sends it at depth 16. Large values have 16 KiB."""),
             *comparison(part)]
 
 
@@ -150,7 +161,7 @@ def three_nodes(part: Result) -> Blocks:
     return [text("""A write is acknowledged when two of three nodes have synced it (`fsync always`). The columns are a strong
                  keyspace, a [quorum keyspace](keyspaces.md) and etcd. Strong reads and etcd's reads are linearizable. Their
                  clients connect to the leaders; going through another node adds a hop. etcd is loaded through its Go client
-                 (`bench/etcd/load.go`). CPU time is the sum of all nodes."""),
+                 (`bench/etcd/load.go`)."""),
             *comparison(part)]
 
 
@@ -159,13 +170,13 @@ def failover(part: Result) -> Blocks:
             for name, times in part["seconds"].items())
     return [text(f"""One of three nodes with default settings is killed with `kill -9`; for etcd it is the leader. The time runs until
                  a surviving node has acknowledged all writes of the row. Each strong partition holds its own election, so the
-                 slowest one counts. Kills: {part['kills']}."""),
+                 slowest one counts. Torc's three loads run at once, and compete for the cores. Kills: {part['kills']}."""),
             table(["Writes", "Median s", "Shortest s", "Longest s"], rows)]
 
 
 def memory(part: Result) -> Blocks:
     rows = ([name, f"{one['key_bytes']:.0f}", f"{one['restart_s']:.1f}", f"{one['after']:.0%}"] for name, one in part["servers"].items())
-    return [text(f"""`torc bench {part['command']}` fills a standalone server. Memory is the growth of the resident set. The server
+    return [text(f"""`torc bench {part['command']}` fills a single node. Memory is the growth of the resident set. The server
                  is then killed with `kill -9`, started, and loaded again as soon as it answers. AOF rewrites are on. Torc reads
                  flushed keys from disk on demand, so it can answer before its cache is warm."""),
             table(["Server", "Bytes a key", "Answers after s", "GET rate then, of the rate before"], rows)]
@@ -191,9 +202,9 @@ def operations(part: Result) -> Blocks:
 
 
 def types(part: Result) -> Blocks:
-    return [text(f"""The servers are set up as under [Method](#method). There are {part['elements']:,} small hashes of ten
-                 fields. Each other load has one key, which starts with that many elements; the stream starts empty. `N` stands for
-                 `__rand_int__`, and `VALUE` for 100 bytes. `SADD` finds its member there already."""),
+    return [text(f"""There are {part['elements']:,} small hashes of ten
+                 fields. Each other load has one key, which starts with that many elements; the stream starts empty.
+                 Values have 100 bytes. `SADD` finds its member there already."""),
             *comparison(part, "redis-benchmark")]
 
 
@@ -201,7 +212,7 @@ def trees(part: Result) -> Blocks:
     return [text(f"""The writes of the previous section run at depth 16, on one shard. Each load but the last has one key. Keys start
                  empty, fields and members are drawn from {part['names']:,} names, and a pop takes what the row above has added.
                  The other rows each start new servers, whose data may fit in Torc's table without a flush: the next section includes flushes."""),
-            *costs(part, first_to_others(part), "trees")]
+            *costs(part)]
 
 
 def beyond_memory(part: Result) -> Blocks:
@@ -217,7 +228,8 @@ def beyond_memory(part: Result) -> Blocks:
                  random order. The hash's values have {part['value_bytes']} bytes. Each fill is measured once, until the server is idle
                  again; bytes are `write_bytes` of `/proc/PID/io`."""),
             table(["Filling a", "Figure", "Torc", "Kvrocks", "Torc÷Kvrocks"], rows, labels=2),
-            text(f"""Strings are read uniformly, after a warm-up. For the rows "disk", the files are dropped from the page cache before each round.
+            text(f"""Strings are read uniformly at depth 16, and the files are dropped from the page cache before each round. The
+                 [headline](#headline) has reads from the page cache.
                  Largest resident sets: {peaks}."""),
             *comparison(part)]
 
@@ -226,7 +238,7 @@ def large_key(part: Result) -> Blocks:
     rows = ([kind, name, f"{one['element_bytes']:.0f}", f"{one['delete_ms']:,.1f}"]
             for kind, servers in part["keys"].items() for name, one in servers.items())
     return [text(f"""A hash or a sorted set has {part['elements']:,} elements. Fields and members have 20 bytes, values 100, and
-                 scores are random."""),
+                 scores are random. The depth is 16."""),
             *comparison(part, "redis-benchmark"),
             text("""Memory is the growth of the resident set during the fill. The time of `DEL` includes a new connection. Torc and
                  Valkey free the elements afterwards, in the background."""),
@@ -234,14 +246,17 @@ def large_key(part: Result) -> Blocks:
 
 
 def jobs(part: Result) -> Blocks:
-    rows = ([case["title"], name, f"{median(some):,.0f}", "" if name == fastest_peer(case) else to_fastest_peer(case, name).text(),
-             f"{cpu_us(some):,.0f}", f"{median(some, 'log_bytes'):,.0f}"] for case in part["cases"] for name, some in case["rounds"].items())
-    return [table(["Library", "Server", "Jobs/s", "÷ faster of Redis and Valkey", "CPU µs a job", "Logged bytes a job"], rows, labels=2),
-            rounds_line(part)]
+    rows = []
+    for case in part["cases"]:
+        peer = case["rounds"][fastest_peer(case)]
+        rows += [[case["title"] + name.removeprefix("Torc"), f"{median(torc):,.0f}", f"{median(peer):,.0f}", paired(torc, peer).text(),
+                  f"{cpu_us(torc):,.0f}/{cpu_us(peer):,.0f}", f"{median(torc, 'log_bytes'):,.0f}/{median(peer, 'log_bytes'):,.0f}"]
+                 for name, torc in case["rounds"].items() if name.startswith("Torc")]
+    return [table(["Jobs/s", "Torc", "peer", "Torc÷peer", "CPU µs a job", "Logged bytes a job"], rows), rounds_line(part)]
 
 
 def queues(part: Result) -> Blocks:
-    return [text(f"""The servers are set up as under [Method](#method). A producer enqueues {part['at_once']} jobs at a time,
+    return [text(f"""A producer enqueues {part['at_once']} jobs at a time,
                  each with 100 bytes of data, and a worker takes as many. The libraries need more CPU than the servers, so they
                  limit the rates."""),
             *jobs(part)]
@@ -256,28 +271,21 @@ def similar_jobs(part: Result) -> Blocks:
 def cluster_queues(part: Result) -> Blocks:
     return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](queues.md) and in a
                  default one. All clients connect to one node, which need not be the leader. The others are single servers with
-                 `appendfsync always`. CPU time is the sum of all nodes, and the logged bytes are those of one."""),
+                 `appendfsync always`. The logged bytes are those of one node."""),
             *jobs(part)]
 
 
 def one_redis(part: Result) -> Blocks:
-    torc = {case["title"]: case["rounds"]["Torc"] for case in part["cases"]}
-    queue, sets = part["bullmq"]["rounds"].values(), part["pipelined"]["rounds"].values()
-    mset, kills = (torc["MSET of 10"], torc["SET"]), part["failover"]
-    rows = [["BullMQ, jobs/s", "a single Redis with `appendfsync always`", *(f"{median(one):,.0f}" for one in queue), paired(*queue).text()],
-            ["MSET of 10, CPU µs", "a SET", *(f"{cpu_us(one):.1f}" for one in mset), cpu_ratio(*mset).text()],
-            ["SET, depth 16, CPU µs", "a spread database", *(f"{cpu_us(one):.1f}" for one in sets), cpu_ratio(*sets).text()],
-            ["A pipeline through a failover, s", "a spread database", *(f"{median(one, 'seconds'):.2f}" for one in kills.values()),
-             paired(kills["home"], kills["spread"], "seconds").text()]]
+    sets, kills = part["pipelined"]["rounds"].values(), part["failover"]
     return [text(f"""Three nodes have [`redis-mode standalone`](one-redis.md) and `fsync always`. Clients connect to the master that
                  `SENTINEL` names, and write 100 bytes to {part['keys']:,} keys. The script calls `SET` and `INCR`. The peer is a primary
-                 with two replicas and `appendfsync always`; unlike Torc, it replies without waiting for a replica. The figures are
-                 the sums of three processes. On two cores a node has one shard. With more, most requests pass between threads,
+                 with two replicas and `appendfsync always`; unlike Torc, it replies without waiting for a replica. On two cores a node has one shard. With more, most requests pass between threads,
                  and cost more."""),
-            *costs(part, first_to_others(part)),
-            table(["In a home", "Compared with", "Home", "Other", "Home÷other"], rows, labels=2),
-            text(f"""The spread database is on the same nodes. For a failover the home's leader is killed with `kill -9`. The time runs
-                 until another node has acknowledged a pipeline of {part['probe_keys']:,} writes.""")]
+            *costs(part),
+            text(f"""Compared with a spread database on the same nodes, a pipelined `SET` takes {cpu_ratio(*sets).text()}
+                 times the CPU. After `kill -9` of the home's leader, a pipeline of {part['probe_keys']:,} writes is acknowledged in
+                 {median(kills['home'], 'seconds'):.2f} s, or {paired(kills['home'], kills['spread'], 'seconds').text()} times
+                 the spread database's time. Only these two pipelines run, so the load is lighter than under [Failover](#failover).""")]
 
 
 def spreading(part: Result) -> Blocks:
@@ -311,8 +319,7 @@ def move(part: Result) -> Blocks:
 def siblings(part: Result) -> Blocks:
     return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](siblings.md) and a plain one, each with
                  {part['keys']:,} values of 100 bytes. A round reads or replaces each value once, without conflicts.
-                 {part['clients']} clients of `bench/siblings.py` use all nodes, at depth {part['depth']}. CPU time is the sum of all
-                 nodes."""),
+                 {part['clients']} clients of `bench/siblings.py` use all nodes, at depth {part['depth']}."""),
             *comparison(part, None)]
 
 
@@ -320,8 +327,7 @@ def feed(part: Result) -> Blocks:
     rows = ([one["title"], *(f"{one[cursor]['p50']:.1f} / {one[cursor]['p99']:.1f}" for cursor in ("all", "key")),
              f"{one['catch_up']['per_s']:,.0f}", f"{one['catch_up']['writes_per_s']:,.0f}",
              f"{one['catch_up']['cpu_us']:.1f}"] for one in part["cases"])
-    return [text("""Servers with default settings take writes with a [history](changes.md) and without one. CPU time is the sum of
-                 all nodes."""),
+    return [text("""Servers with default settings take `SET`s at depth 16, with a [history](changes.md) and without one."""),
             *comparison(part),
             text(f"""The delay runs from sending a `SET` until a reader with `BLOCK` has its event, at {part['probes_per_s']} writes
                  a second; the table has its median and p99. To catch up, one reader takes the events of one more round of writes,
@@ -338,15 +344,18 @@ def cache(part: Result) -> Blocks:
             table(["Exponent", *(f"Hits, {name}" for name in names), *(f"Keys, {name}" for name in names)], rows),
             text(f"""Below, each request is a `SET` of a new key with 100 bytes, at depth 16. The full keyspace holds {part['keys']:,} keys,
                  so each write causes an eviction."""),
-            *costs(part, [("Full", "Below the limit")], "cache")]
+            *costs(part, [("Full", "Below the limit")])]
 
 
 def long_commands(part: Result) -> Blocks:
-    rows = ([one["title"], one["keys"], f"{one['size']:,}", f"{one['tenth_ms']:,.0f}", f"{one['full_ms']:,.0f}",
-             f"{one['full_ms'] / one['tenth_ms']:.1f}"] for one in part["rows"])
-    return [text("""Three nodes with default settings run one command, at a tenth of its size and at its full size. CPU time is the
-                 sum of all nodes. A ratio of 10 means linear time."""),
-            table(["Command", "Keys", "Size", "CPU ms, a tenth", "CPU ms", "Ratio"], rows)]
+    rows: dict[str, dict[str, str]] = {}
+    for one in part["rows"]:
+        cell = f"{one['size']:,} in {one['full_ms']:,.0f} ms ({one['full_ms'] / one['tenth_ms']:.1f})"
+        rows.setdefault(one["title"], {})[one["keys"]] = cell
+    layouts = list(dict.fromkeys(one["keys"] for one in part["rows"]))
+    return [text("""Three nodes with default settings run one command. A cell has its size and CPU time. In parentheses is the ratio
+                 to the time at a tenth of that size: 10 means linear time."""),
+            table(["Command", *layouts], ([title, *(cells[name] for name in layouts)] for title, cells in rows.items()))]
 
 
 def edits(part: Result) -> Blocks:
@@ -362,7 +371,7 @@ def huge_key(part: Result) -> Blocks:
         return f"{part[when]['p99']:.1f} / {part[when]['max']:.1f} ms"
 
     count = part["elements"]
-    return [text(f"""A standalone server with `{part['flags']}` gets one {part['kind']} of {count:,} elements with values of 100
+    return [text(f"""A single node with `{part['flags']}` gets one {part['kind']} of {count:,} elements with values of 100
                  bytes, which is then deleted. The neighbor is `torc bench {part['neighbour']}`."""),
             table(["Measurement", "Result"], [
                 ["fill", f"{count / part['fill_s']:,.0f} elements/s, {part['fill_cpu_s'] / count * 1e6:.1f} CPU µs each"],
@@ -380,7 +389,7 @@ def etcd_api(part: Result) -> Blocks:
     before, after = (f"{size / 1024:,.0f} KiB" for size in part["deaf_bytes"])
     return [text("""Three nodes of each serve etcd's Go client (`bench/etcd/load.go`), which connects to the leader. Reads are
                  linearizable. A Txn compares a key's revision and puts it. In the row of watchers a request is one event at one
-                 watcher, while ten clients write. CPU time is the sum of all nodes."""),
+                 watcher, while ten clients write."""),
             *comparison(part, "load"),
             text(f"""With a watcher that never reads, Torc's nodes held {before} of responses after half of {part['deaf_puts']:,}
                  puts of 64 KiB, and {after} after all.""")]
@@ -419,37 +428,85 @@ SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", 
 ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run
 
 
-def origin(machine: Result, body: Blocks) -> str:
-    """Names the commit, the machine, and the versions of the servers that `body` mentions."""
-    versions = ", ".join(" ".join(one) for one in machine["versions"].items() if one[0] in "".join(body))
-    return text(f"""Commit: `{machine.get('commit', 'unknown')}`. {f'Peers: {versions}.' if versions else ''} Machine: {machine['cores']} cores
-                ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, Linux {machine['linux']},
-                {machine['file_system']}.""")
+def setup(machine: Result) -> Blocks:
+    return [f"Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, "
+            f"Linux {machine['linux']}, {machine['file_system']}.",
+            f"Peers: {', '.join(map(' '.join, machine['versions'].items()))}."]
+
+
+def facts(line: str) -> set[str]:
+    """The items of a line of setup()."""
+    return set(re.split("[:,] ", line.removesuffix(".")))
+
+
+def with_origin(body: Blocks, origin: Blocks) -> Blocks:
+    """Ends a section with its origin, in the paragraph on its rounds if that is the last."""
+    end = -1 if body[-1].startswith(("Load:", "Rounds:")) else len(body)
+    return [*body[:end], text(" ".join(body[end:] + origin))]
+
+
+def cell(section: str, row: str, column: str) -> str:
+    """Reads the first table of a section, by patterns for the row's label and the column's head. Empty if there is no such cell."""
+    lines = [line[2:-2].split(" | ") for line in section.splitlines() if line.startswith("| ")]
+    return next((value for line in lines[1:] if re.fullmatch(row, line[0])
+                 for head, value in zip(lines[0], line) if re.fullmatch(column, head)), "")
+
+
+def with_quotes(sections: dict[str, str]) -> str:
+    """Returns the headline with a table of other sections' rows. It reads their text, since they may be from earlier runs."""
+    def quote(title: str, name: str, row: str, ours: str, peer: str) -> list[str]:
+        return [title, name, *(cell(sections[name], row, column) for column in (ours, peer, f"{ours}÷{peer}"))]
+
+    def kill(row: str) -> str:
+        return cell(sections["failover"], row, "Median s")
+
+    def anchor(name: str) -> str:
+        return SECTIONS[name][0].lower().replace(" ", "-").replace("'", "")
+
+    quotes = [quote("Synced writes/s of 200 clients, against etcd", "cluster", "write, 200 clients", "strong", "etcd"),
+              quote("Linearizable reads/s of 200 clients, against etcd", "cluster", "read, 200 clients", "strong", "etcd"),
+              quote("Puts/s through etcd's API and client, against etcd", "etcd", "Put, 200 clients", "Torc", "etcd"),
+              *(quote(f"`redis-mode standalone`: CPU µs of a synced {row}, against asynchronous replicas", "one-redis", row,
+                      "Torc", "(Valkey|Redis)")
+                for row in ("SET", "MSET of 10")),
+              quote("BullMQ jobs/s in one partition, against one server", "cluster-queues", "BullMQ, `PARTITIONS 1`", "Torc", "peer"),
+              quote("BullMQ jobs/s with spread keys, against one server", "cluster-queues", "BullMQ, spread keys", "Torc", "peer"),
+              ["Failover: seconds until writes succeed, against etcd", "failover", kill("strong, .* clients.*"), kill("etcd.*"), ""],
+              ["Failover: seconds for a pipeline to all partitions", "failover", kill("strong, one pipeline.*"), "", ""]]
+    rows = [[f"[{title}](#{anchor(name)})", *cells] for title, name, *cells in quotes if cells[0]]
+    first, *others = re.sub(rf"\n\n{re.escape(QUOTED)}\n(\n\|.*)+", "", sections["headline"]).split("\n\n")
+    return "\n\n".join([first, *([QUOTED, table(["Three nodes", "Torc", "Peer", "Torc÷peer (range)"], rows)] if rows else []), *others])
 
 
 def introduction(trial: bool) -> Blocks:
     return ["# Benchmarks",
-            "<!-- Written by bench/run. The text is in bench/report.py. -->",
+            "<!-- Written by bench/run. The text is in bench/report.py and bench/by_hand.md.in. -->",
             *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if trial else []),
-            text("""Each section is one run, and names its commit, peers and machine. Compare figures only within a section.
-                 [Method](#method) explains the columns. To measure your own deployment, use [`torc bench`](bench.md).""")]
+            text("""Each section is one run, so compare figures only within a section. For rates a ratio above 1 is better, and for
+                 times one below 1. [Method](#method) explains the columns. To measure your own deployment, use
+                 [`torc bench`](bench.md). Unless a section says otherwise:""")]
 
 
-def method() -> Blocks:
+def method(approximate: bool) -> Blocks:
     return ["## Method",
-            text("""Servers take turns in rounds, in rotating order. A rate is the median of the rounds, in requests a second. Each
-                 round gives one ratio of two servers; a table shows the median of these ratios, and their range. A ratio whose range
-                 includes 1 is called **even**. A ratio of rates below 1 means that the first server is slower."""),
-            text(""""CPU µs" is the mean server CPU time a request, background threads included, in the order of the columns. Depth
-                 is the number of requests that a client pipelines. Options that are not shown have the defaults of `torc bench`."""),
+            text("""Servers take turns in rounds, in rotating order. A rate is the median of the rounds. Each round gives one ratio of
+                 two servers; a table shows the median of these ratios, and their range. If the range includes 1, the run shows no
+                 clear difference. The column "peer" is the better of Redis and Valkey in that row.""" +
+                 (" A ratio with ≈ is that of the two rates, since its run did not keep the median." if approximate else "")),
+            text(""""CPU µs" is the CPU time a request of all nodes and threads, in the order of the columns. Times and their ratios use
+                 the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark`.
+                 A load has 50 clients unless
+                 stated, and its depth is the number of requests that each pipelines. A run saves each load's arguments and each
+                 server's rounds in `build/bench/results.json`."""),
             text("""Servers and the load generator share the cores and talk over loopback. The generator can be the limit, and the
                  nodes of a cluster compete for the cores and the disk."""),
-            text("""Unless a section says otherwise, standalone Torc, Redis and Valkey log every write and sync the log once a second.
-                 Redis and Valkey run with `--appendonly yes --save ""`, without extra I/O threads and, in their favor, without
-                 automatic AOF rewrites."""),
+            text("""Unless a section says otherwise, single servers log every write and sync the log once a second. Redis and Valkey
+                 run with `--appendonly yes --save ""`, without extra I/O threads and, in their favor, without automatic AOF
+                 rewrites."""),
             "## Repeat a measurement",
             text("""The peers are the newest `redis-server`, `valkey-server` and `kvrocks` on `PATH`, and Debian's etcd. A run that
-                 writes this page requires the first three, with Redis 8 or later. conda-forge has them:"""),
+                 writes this page requires Redis 8 or later and Valkey, and Kvrocks for `headline` and `beyond`.
+                 conda-forge has them:"""),
             """    for peer in redis-server valkey-server kvrocks; do
         micromamba create -y -p ~/peers/$peer -c conda-forge $peer
         PATH=$PATH:~/peers/$peer/bin
@@ -463,18 +520,26 @@ def method() -> Blocks:
 
 
 def page(results: Result, earlier: str = "") -> str:
-    """Sections that were not measured are copied from the earlier page."""
-    blocks = introduction(results["quick"])
-    if absent := [name for name in ("Valkey", "Kvrocks", "etcd") if name not in results["machine"]["versions"]]:
-        blocks.append(text(" ".join(f"{name} was not installed for the latest run." for name in absent)))
-    kept = dict(section.strip().split("\n\n", 1) for section in earlier.split("\n## ")[1:])
+    """Sections that were not measured are copied from the earlier page, whose machine and peers then stay the page's."""
+    machine = results["machine"]
+    top, *earlier_sections = earlier.split("\n## ")
+    kept = dict(section.strip().split("\n\n", 1) for section in earlier_sections)
+    usual = re.findall(r"^- (.*)", top, re.MULTILINE) or setup(machine)
+    origin = [f"Commit: `{machine.get('commit', 'unknown')}`."]
+    origin += [line for line, stated in zip(setup(machine), usual) if not facts(line) <= facts(stated)]
+    sections = {}
     for name, (heading, section) in SECTIONS.items():
         if part := results["parts"].get(name):
-            body = section(part)
-            blocks += [f"## {heading}", *body, origin(results["machine"], body)]
+            sections[name] = "\n\n".join(with_origin(section(part), origin))
         elif heading in kept or name not in ON_REQUEST:
-            blocks += [f"## {heading}", kept.get(heading, "This run did not measure it.")]
-    return "\n\n".join(blocks + method()) + "\n"
+            sections[name] = kept.get(heading, UNMEASURED)
+    sections["headline"] = with_quotes(sections)
+    blocks = [*introduction(results["quick"]), "\n".join(f"- {line}" for line in usual)]
+    if absent := [name for name in ("Valkey", "Kvrocks", "etcd") if name not in "".join(usual + origin)]:
+        blocks.append(text(" ".join(f"{name} was not installed for the latest run." for name in absent)))
+    blocks += [f"## {SECTIONS[name][0]}\n\n{body}" for name, body in sections.items()]
+    blocks.append(BY_HAND.read_text(encoding="utf-8").strip())
+    return "\n\n".join(blocks + method("≈" in "".join(blocks))) + "\n"
 
 
 def readme(results: Result, earlier: str) -> str:

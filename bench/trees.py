@@ -7,7 +7,7 @@ import time
 import typing
 
 import datatypes
-from parts import NO_REWRITE, Figures, Plan, Result, alternate, bench, compare, fill, into_page_cache, running
+from parts import NO_REWRITE, Figures, Plan, Result, alternate, bench, fill, running
 from servers import WAIT_S, Failed, Kvrocks, Server, Torc, ask
 
 NAMES = 1_000_000
@@ -88,9 +88,7 @@ def beyond_memory(plan: Plan) -> Result:
             server.settle(limit_s=30, window_s=0.5)
             bench(plan, server, f"get -P {DEPTH} --for {plan.time('8s')} {common}", may_stall=True)  # reads can start a compaction
             server.settle(limit_s=30, window_s=0.5)
-        for server in servers:  # last, since the system may evict one server's files while the other is filled
-            into_page_cache(tables(server))
-        cases = [compare(plan, servers, "GET, page cache", f"get -P {DEPTH} --for {plan.time('3s')} {common}", plan.rounds())]
+        cases = []
         for title, clients in ("GET, disk", CLIENTS), ("GET, disk, one client", 1):
             arguments = f"get -c {clients} -P {DEPTH} --for 500ms {common}"  # short, since the reads refill the page cache
             cases.append(alternate(plan, title, arguments, {
