@@ -18,7 +18,7 @@ import signal
 import subprocess
 import time
 
-from report import Failure, Skip, check
+from report import Failure, Skip, check, wait_for
 from server import remove_dir, temp_dir
 
 ANSWER_S = 180  # generous, since a busy machine must not fail a test
@@ -119,10 +119,13 @@ class Tab:
         self.target = target
         self.url = None
         self.troubles = []
+        self.paused = []  # the events of requests that wait for log_in()
 
     def notice(self, method, params):
         if method == "Page.frameNavigated":
             self.url = params["frame"]["url"]
+        elif method.startswith("Fetch."):
+            self.paused.append(params)
         elif method == "Runtime.exceptionThrown":
             self.troubles.append(json.dumps(params["exceptionDetails"]))
         elif method == "Log.entryAdded" and params["entry"]["level"] in ("error", "warning"):
@@ -137,6 +140,22 @@ class Tab:
         result = self.call("Runtime.evaluate", expression=expression, awaitPromise=True, returnByValue=True)
         check("exceptionDetails" not in result, "%s: %s", expression, result.get("exceptionDetails"))
         return result["result"].get("value")
+
+    def log_in(self, action, user=None, password=None):
+        """Calls action(), and fills in the login dialog that follows. Cancels the dialog if there is no user."""
+        def challenge():
+            self.ask("0")  # receives events
+            event = self.paused.pop(0) if self.paused else {}
+            if event and "authChallenge" not in event:
+                self.call("Fetch.continueRequest", requestId=event["requestId"])
+            return "authChallenge" in event and event["requestId"]
+
+        answer = {"response": "ProvideCredentials", "username": user, "password": password} if user else {"response": "CancelAuth"}
+        self.paused = []
+        self.call("Fetch.enable", handleAuthRequests=True)
+        action()
+        self.call("Fetch.continueWithAuth", requestId=wait_for("the login dialog", challenge), authChallengeResponse=answer)
+        self.call("Fetch.disable")
 
     def close(self):
         del self.browser.tabs[self.session]

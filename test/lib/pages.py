@@ -21,11 +21,11 @@ def wait_port(server):
     return port_of(server)
 
 
-def fetch(server, path, host="127.0.0.1", port=None, named=None, timeout_s=WAIT_S, secure=None, login=None, source=None):
+def fetch(server, path, host="127.0.0.1", port=None, named=None, timeout_s=WAIT_S, secure=None, login=None, source=None, headers=()):
     """Returns (status, body as text). `named` is the Host header, `secure` an SSLContext for HTTPS, `login` is user:password, and
     `source` is the client's address."""
     port = port or wait_port(server)
-    headers = {"Host": named} if named else {}
+    headers = dict(headers, Host=named) if named else dict(headers)
     if login:
         headers["Authorization"] = "Basic " + base64.b64encode(login.encode()).decode()
     if secure:

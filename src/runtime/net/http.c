@@ -19,6 +19,7 @@
 #define BACKLOG         64
 #define DROP_BYTES      4096
 #define STOP_TURN_US    1000
+#define POLL_MS         5
 
 enum stage { STAGE_HEAD, STAGE_ANSWER, STAGE_END };
 
@@ -29,7 +30,7 @@ struct reader {
     struct http *http;
     enum stage stage;
     bool served; /* its response is being sent, and counts toward HTTP_READERS_MAX */
-    bool closing;
+    bool closing, head_only;
     struct peer_address address;
     size_t head_len;
     uint8_t head[HTTP_HEAD_BYTES_MAX];
@@ -51,6 +52,13 @@ struct http {
     uint8_t drop[DROP_BYTES];
 };
 
+void http_say(struct http_answer *a, unsigned status, const char *text)
+{
+    a->status = status;
+    a->type = "text/plain";
+    buffer_printf(&a->made, "%s\n", text);
+}
+
 /* --- a connection --- */
 
 static void stage(struct reader *r, enum stage to, unsigned for_ms)
@@ -66,6 +74,8 @@ static void finish(struct reader *r)
     if (r->closing)
         return;
     r->closing = true;
+    if (r->answer.later != NULL)
+        r->answer.later->release(r->answer.later);
     loop_timer_cancel(loop, &r->timer);
     loop_socket_close(loop, &r->socket);
 }
@@ -77,7 +87,7 @@ static void finish(struct reader *r)
     "script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; "         \
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\n"
 
-static void send_answer(struct reader *r, bool head_only)
+static void send_answer(struct reader *r)
 {
     struct http *http = r->http;
     struct http_answer *a = &r->answer;
@@ -92,15 +102,28 @@ static void send_answer(struct reader *r, bool head_only)
                            : "");
     CHECK(len > 0 && (size_t)len < sizeof(r->lines));
     r->iov[0] = (struct iovec){r->lines, (size_t)len};
-    r->iov[1] = (struct iovec){(void *)(uintptr_t)content.data, head_only ? 0 : content.len};
+    r->iov[1] = (struct iovec){(void *)(uintptr_t)content.data, r->head_only ? 0 : content.len};
     stage(r, STAGE_ANSWER, http->options.answer_ms);
     loop_send(http->loop, &r->socket, r->iov, 2);
 }
 
 static void refuse(struct reader *r, unsigned status, const char *text)
 {
-    r->answer = (struct http_answer){status, "text/plain", slice_str(text), {0}};
-    send_answer(r, false);
+    r->answer = (struct http_answer){status, "text/plain", slice_str(text), {0}, NULL};
+    send_answer(r);
+}
+
+static void send_when_ready(struct reader *r)
+{
+    struct http_later *later = r->answer.later;
+    if (later != NULL && !later->poll(later, &r->answer)) {
+        stage(r, STAGE_ANSWER, POLL_MS);
+        return;
+    }
+    if (later != NULL)
+        later->release(later);
+    r->answer.later = NULL;
+    send_answer(r);
 }
 
 static void take_request(struct reader *r)
@@ -130,7 +153,8 @@ static void take_request(struct reader *r)
             .address = r->address,
         };
         o->answer(o->ctx, &request, &reader, &r->answer);
-        send_answer(r, request.head_only);
+        r->head_only = request.head_only;
+        send_when_ready(r);
     }
 }
 
@@ -203,9 +227,13 @@ static const struct loop_socket_ops reader_ops = {
     .closed = on_closed,
 };
 
-static void on_late(struct env_timer *timer)
+static void on_timer(struct env_timer *timer)
 {
-    finish(container_of(timer, struct reader, timer));
+    struct reader *r = container_of(timer, struct reader, timer);
+    if (r->answer.later != NULL)
+        send_when_ready(r);
+    else
+        finish(r);
 }
 
 /* --- the server --- */
@@ -259,7 +287,7 @@ static void on_accepted(struct loop_listener *listener, int fd)
         return;
     }
     r->http = http;
-    r->timer.fire = on_late;
+    r->timer.fire = on_timer;
     r->address = from;
     use_tls(r);
     http->count++;

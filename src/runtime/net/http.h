@@ -4,7 +4,7 @@
  *   accept ─▶ HEAD ─▶ ANSWER ─▶ END ─▶ closed
  *
  * HEAD    receives a request, for up to head_ms
- * ANSWER  sends the response, for up to answer_ms
+ * ANSWER  waits for the response if it is deferred, then sends it for up to answer_ms
  * END     discards input until the client closes, for up to HTTP_END_MS: closing with unread
  *         input could lose the response
  *
@@ -35,11 +35,21 @@ struct http_reader {
 };
 
 struct http_answer {
-    unsigned status;      /* 200, 401, 403, 404, 503 */
-    const char *type;     /* static: "text/plain" */
-    struct slice content; /* a static body; if data is NULL, the body is `made` */
-    struct buffer made;   /* a generated body, which the server frees */
+    unsigned status;          /* 200, 401, 403, 404, 503 */
+    const char *type;         /* static: "text/plain" */
+    struct slice content;     /* a static body; if data is NULL, the body is `made` */
+    struct buffer made;       /* a generated body, which the server frees */
+    struct http_later *later; /* if set, the response is deferred, and the rest stays zero */
 };
+
+/* A response that another thread makes. Its owner limits how many wait, and for how long. */
+struct http_later {
+    /* Called every few milliseconds, until it fills in the response and returns true. */
+    bool (*poll)(struct http_later *later, struct http_answer *ret_answer);
+    void (*release)(struct http_later *later); /* called once: after that, or if the client left */
+};
+
+void http_say(struct http_answer *a, unsigned status, const char *text); /* a line of plain text */
 
 struct http_options {
     const char *addresses; /* as listener_open() takes them */

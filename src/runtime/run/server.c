@@ -38,6 +38,7 @@
 #include "run/http/figures_board.h"
 #include "run/http/server_http.h"
 #include "run/http/server_ready.h"
+#include "run/http/top_page.h"
 #include "run/server_memory.h"
 #include "run/server_private.h"
 #include "run/server_tls.h"
@@ -611,6 +612,7 @@ static void drain(struct server *server)
             server_room_tick(server); /* clients' last writes may wait for it */
         usleep(DRAIN_POLL_US);
     }
+    top_page_close(server->top);
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_call(server->shared.threads[i], thread_close, NULL);
     for (unsigned i = 0; i < server->shared.count; i++)

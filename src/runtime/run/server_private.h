@@ -26,6 +26,7 @@ struct figures_board;
 struct http;
 struct http_login;
 struct server_advertise;
+struct top_page;
 
 struct server {
     struct settings *settings; /* as at the start: for what can't change */
@@ -45,6 +46,7 @@ struct server {
     struct http *http;              /* run/http/server_http.h; NULL: http-address is empty */
     struct http_login *logins;      /* with it, as is: */
     struct figures_board *figures;
+    struct top_page *top;
     struct server_advertise *advertise; /* NULL: advertise-host is not set, or not needed */
     atomic_bool ready;                  /* run/http/server_ready.h */
     /* server_cluster_purge_ms() at the last tick: compactions outlive the shards' threads. */

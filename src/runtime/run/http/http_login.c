@@ -81,7 +81,7 @@ static enum login judge(const struct http_login *l, const struct users *users, s
 }
 
 static enum login look(struct http_login *l, const struct users *users, struct slice text,
-                       const struct http_reader *reader)
+                       const struct http_reader *reader, const struct user **ret_named)
 {
     bool local = reader->from == HTTP_FROM_HERE;
     const struct node *node = l->server->shared.node;
@@ -95,7 +95,8 @@ static enum login look(struct http_login *l, const struct users *users, struct s
         return LOGIN_NONE;
     size_t name_len = (size_t)(colon - login.data);
     struct slice name = slice_make(login.data, name_len);
-    hash_login(l, users_find(users, name), buffer_slice(&login), local, hash);
+    *ret_named = users_find(users, name);
+    hash_login(l, *ret_named, buffer_slice(&login), local, hash);
     for (unsigned i = 0; i < KNOWN; i++)
         if (l->known[i].result != LOGIN_NONE &&
             sodium_memcmp(hash, l->known[i].hash, HASH_BYTES) == 0)
@@ -108,7 +109,7 @@ static enum login look(struct http_login *l, const struct users *users, struct s
         char address[PEER_ADDRESS_TEXT_BYTES];
         login_pause_begin(&l->pause, &reader->address, os_mono_us());
         peer_address_host(&reader->address, address);
-        if (users_find(users, name) == NULL)
+        if (*ret_named == NULL)
             name = slice_str(USERS_UNKNOWN);
         log_event(LOG_WARNING, "http_login_failed", "user=%.*s address=%s", (int)name.len,
                   (const char *)name.data, address);
@@ -120,10 +121,14 @@ static enum login look(struct http_login *l, const struct users *users, struct s
     return result;
 }
 
-enum login http_login(struct http_login *l, struct slice text, const struct http_reader *reader)
+enum login http_login(struct http_login *l, struct slice text, const struct http_reader *reader,
+                      struct user **ret_user)
 {
+    const struct user *named = NULL;
     struct users *users = server_users_now(l->server);
-    enum login result = look(l, users, text, reader);
+    enum login result = look(l, users, text, reader, &named);
+    if (result == LOGIN_RIGHT || result == LOGIN_LIMITED)
+        *ret_user = user_ref(named);
     users_unref(users);
     return result;
 }

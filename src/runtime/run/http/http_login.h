@@ -14,6 +14,7 @@
 
 struct http_login;
 struct server;
+struct user;
 
 enum login {
     LOGIN_NONE,    /* no credentials, or wrong ones */
@@ -26,6 +27,7 @@ enum login {
 struct http_login *http_login_create(struct server *server);
 void http_login_free(struct http_login *logins); /* NULL is fine */
 
-/* text: "user:password" in base64; data NULL: none was given. On the thread torc-http. */
+/* text: "user:password" in base64; data NULL: none was given. On the thread torc-http.
+ * If the user may see the pages, *ret_user gets a reference to it. */
 enum login http_login(struct http_login *logins, struct slice text,
-                      const struct http_reader *reader);
+                      const struct http_reader *reader, struct user **ret_user);

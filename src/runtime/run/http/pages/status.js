@@ -1,4 +1,4 @@
-// Draws this node's /status.json every two seconds. All judgements come from there.
+// Draws this node's /status.json every two seconds, and /top.json on request. All judgements come from there.
 // Texts go into the page as text nodes, never as markup. Times are UTC by the node's clock, as in its log.
 "use strict";
 
@@ -10,6 +10,7 @@ const $ = (id) => document.getElementById(id);
 let last = null; // the latest /status.json
 let heardAt = 0; // when it came, by the browser's clock
 let allEvents = false;
+let sampling = null; // an AbortController while the page asks for /top.json
 let pointer = null; // where the reader points in a chart: 0 at its left edge, 1 at its right
 
 // --- elements ---
@@ -289,10 +290,13 @@ function keyspaceRow(k) {
   const about = k.estimated ? "≈" : "";
   const options = [k.db != null && `DB ${k.db}`, k.ttl > 0 && `TTL ${duration(k.ttl)}`, k.home != null && `only in partition ${k.home}`,
     k.history > 0 && `history ${duration(k.history)}`, k.read != null && `read ${k.read}, write ${k.write}`, k.siblings > 0 && "siblings",
-    k.atomic > 0 && "atomic", k.maxsize > 0 && `limit ${bytes(k.maxsize)}`, k.policy, k.evicted_keys > 0 && `${count(k.evicted_keys)} evicted`,
+    k.atomic > 0 && "atomic", k.policy, k.evicted_keys > 0 && `${count(k.evicted_keys)} evicted`,
     k.refused_writes > 0 && `${plural(k.refused_writes, "write")} refused here`].filter(Boolean);
+  const size = k.size ?? k.bytes, tight = k.policy === "noeviction" && size >= 0.9 * k.maxsize; // a cache is meant to be full
+  const limit = k.maxsize > 0 ? [make("div", "faint", `of ${bytes(k.maxsize)}`, bar(size, k.maxsize, tight ? "tight" : ""))] : [];
   return make("tr", "", make("td", "", make("strong", "", k.name), " ", note(options.join(" · "))), make("td", "", k.mode),
-    ...[count(k.replicas), about + count(k.keys), k.size != null ? bytes(k.size) : about + bytes(k.bytes)].map((text) => make("td", "number", text)));
+    make("td", "number", count(k.replicas)), make("td", "number", about + count(k.keys)),
+    make("td", "number", (k.size != null ? "" : about) + bytes(size), ...limit));
 }
 
 // Databases 1 to 15 always exist, and most are never used. A home is a sign of use unless most have one, as with redis-mode standalone.
@@ -355,7 +359,70 @@ function lost(word, why) {
   show("reasons", heardAt ? make("li", "", `The values below are ${span(Date.now() - heardAt)} old.`) : "");
 }
 
+// --- hot keys and slow commands ---
+
+// Any bytes, which JSON has as a string or as {base64}. Invisible characters and binary bytes become \xNN.
+function printable(value) {
+  const hex = (byte) => `\\x${byte.toString(16).padStart(2, "0")}`;
+  const escaped = (text) => text.replace(/["\\]/g, "\\$&");
+  if (typeof value !== "string") return escaped(atob(value.base64)).replace(/[^ -~]/g, (c) => hex(c.charCodeAt(0)));
+  return escaped(value).replace(/(?! )[\p{C}\p{Z}\p{DI}]/gu, (c) => Array.from(new TextEncoder().encode(c), hex).join(""));
+}
+
+function keyName(row) { return row.key == null ? "" : make("code", "", `"${printable(row.key)}"${row.key_cut ? "…" : ""}`); }
+
+function clientOf(row) { return [printable(row.name), printable(row.client), row.node && `on ${row.node}`].filter(Boolean).join(" "); }
+
+function showRows(id, rows, none) {
+  const empty = Object.assign(make("td", "faint", none), { colSpan: 3 });
+  show(id, ...(rows.length > 0 ? rows : [[empty]]).map((cells) => make("tr", "", ...cells)));
+}
+
+// `top` is the reply of TOP, or null.
+function drawHot(top, error = "") {
+  $("hot").hidden = !top;
+  show("hot-toggle", sampling ? "Stop sampling" : "Start sampling");
+  show("hot-error", error || (top?.nodes ?? []).filter((n) => n.state !== "ok").map((n) => `Node ${n.node} is not counted: ${n.state}.`).join(" "));
+  if (!top) {
+    show("hot-text", sampling ? "Waiting for samples." : "Shows what torc top does. Requests are sampled only while someone watches.");
+    return;
+  }
+  const ms = Math.max(...top.nodes.map((n) => n.sampled_ms)), total = top.nodes.reduce((sum, n) => sum + n.per_s, 0);
+  show("hot-text", ms < 1000 ? "Sampling has begun." : `About ${plural(total, "request")} per second in the last ${span(ms)}.`,
+    " Only keys that this user may read are shown.");
+  showRows("hot-keys", top.keys.map((k) => [
+    make("td", "", keyName(k), note(`keyspace ${k.keyspace} · ${count(k.client_per_s)}/s from ${clientOf(k)}`)),
+    make("td", "number", count(k.per_s), bar(k.per_s, top.keys[0].per_s)), make("td", "number", count(k.writes_per_s))]), "None so far.");
+  showRows("hot-slow", top.slow.map((c) => [
+    make("td", "", make("strong", "", printable(c.command).replace("|", " ").toUpperCase()), " ", keyName(c), note(clientOf(c))),
+    make("td", "number", latency(c.took_us)), make("td", "number faint", `${span(c.age_s * 1000)} ago`)]), "None in the last five minutes.");
+}
+
 // --- asking ---
+
+// A hidden tab does not ask, so the nodes stop sampling. There is no timeout, since the browser may be asking for a password.
+async function sample(signal) {
+  for (; !signal.aborted; await new Promise((wake) => setTimeout(wake, EVERY_MS))) {
+    if (document.hidden) continue;
+    try {
+      const reply = await fetch("/top.json", { signal, headers: { "Torc-Request": "top" } });
+      if (reply.ok) drawHot(await reply.json());
+      else if (reply.status >= 500) drawHot(null, await reply.text());
+      else setSampling(false, await reply.text());
+    } catch (error) {
+      if (signal.aborted) return;
+      console.warn(error);
+      drawHot(null, "This node does not answer.");
+    }
+  }
+}
+
+function setSampling(on, error) {
+  sampling?.abort();
+  sampling = on ? new AbortController() : null;
+  drawHot(null, error);
+  if (on) sample(sampling.signal);
+}
 
 async function look() {
   try {
@@ -386,4 +453,6 @@ $("events-more").addEventListener("click", () => {
   allEvents = !allEvents;
   drawEvents(last);
 });
+$("hot-toggle").addEventListener("click", () => setSampling(!sampling));
+drawHot(null);
 look();
