@@ -55,7 +55,7 @@ function bytes(n) {
   if (n == null) return "–";
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let unit = 0;
-  for (; n >= 1024 && unit < units.length - 1; unit++) n /= 1024;
+  for (; Math.round(n) >= 1024 && unit < units.length - 1; unit++) n /= 1024;
   return `${unit === 0 || n >= 100 ? Math.round(n) : n.toFixed(1)} ${units[unit]}`;
 }
 
@@ -384,7 +384,7 @@ function drawHot(top, error = "") {
   show("hot-toggle", sampling ? "Stop sampling" : "Start sampling");
   show("hot-error", error || (top?.nodes ?? []).filter((n) => n.state !== "ok").map((n) => `Node ${n.node} is not counted: ${n.state}.`).join(" "));
   if (!top) {
-    show("hot-text", sampling ? "Waiting for samples." : "Shows what torc top does. Requests are sampled only while someone watches.");
+    show("hot-text", sampling ? "Waiting for samples." : "Requests are sampled only while someone watches.");
     return;
   }
   const ms = Math.max(...top.nodes.map((n) => n.sampled_ms)), total = top.nodes.reduce((sum, n) => sum + n.per_s, 0);
