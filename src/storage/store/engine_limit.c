@@ -134,7 +134,9 @@ void engine_limit(struct engine *e, uint64_t bytes)
 
 struct table_usage engine_usage(const struct engine *e)
 {
-    return table_usage(e->table);
+    struct table_usage usage = table_usage(e->table);
+    usage.fresh_bytes += e->scanned_bytes;
+    return usage;
 }
 
 /* --- with a cold tier --- */

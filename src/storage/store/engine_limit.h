@@ -57,4 +57,5 @@ struct engine_evictions {
  * ST_NOMEM. Memory that the sweep or a drop is about to free causes no eviction. */
 void engine_evict(struct engine *e, struct evict_policy policy, struct engine_evictions *x);
 void engine_limit(struct engine *e, uint64_t bytes);
+/* Its `fresh_bytes` include the results of scans. */
 struct table_usage engine_usage(const struct engine *e);

@@ -211,6 +211,7 @@ struct engine {
     uint64_t lsn, now_ms, expire_ms;
     struct engine_expiry *expiry; /* NULL: nobody wants to hear of it */
     struct engine_heads *heads;   /* likewise */
+    uint64_t scanned_bytes;       /* a counter: the results of scans */
     int works;                    /* under way */
     uint64_t count_step_rows;     /* ENGINE_COUNT_STEP_ROWS; less in tests */
     bool stopping;                /* counts and warm-up end; atomic: work looks at it */

@@ -207,6 +207,7 @@ static void finish(struct scan_impl *s)
     if (s->hot_count > 0)
         unpin(s);
     s->running = false;
+    s->e->scanned_bytes += s->bytes;
     if (s->ask.weigh_head != NULL && s->e->tier != NULL)
         engine_reclaim_passed(s->e, s->dead - s->cold_dead, s->cold_dead, s->count);
     if (scan == NULL) {

@@ -84,8 +84,8 @@ void shard_memory_limit(struct shard_thread *t)
 }
 
 /* The freed heap of long rows stays resident. Short rows can't reuse it, as they live in chunks,
- * and neither can other threads. Fast writes or cold reads outrun server_memory_tick(), so new
- * rows trim the heap too. */
+ * and neither can other threads. Fast writes, cold reads or scans outrun server_memory_tick(), so
+ * their rows trim the heap too. */
 static void trim(struct shard_thread *t)
 {
     struct shard_memory *m = &t->memory;
