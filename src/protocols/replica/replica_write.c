@@ -368,10 +368,24 @@ void replica_write_cancel(struct replica *r, struct replica_write *w)
 
 /* --- sending the record, and counting answers --- */
 
+static void open_count(struct replica_open *o);
+
+static void open_resend(struct replica_open *o)
+{
+    open_count(o); /* after a membership change or a fetch, no further answer may be needed */
+    if (!o->ended && !o->fetching && o->put <= o->r->written)
+        open_send(o, false);
+}
+
+/* Sends at once: by the next tick, other fetches may have evicted the row again. */
 static void on_fetched_to_send(struct replica_fetch *fetch, int st)
 {
     struct replica_open *o = container_of(fetch, struct replica_open, fetch);
-    o->fetching = false; /* the next tick sends the record */
+    struct replica *r = o->r;
+    o->fetching = false;
+    if (st == 0)
+        open_resend(o);
+    replica_deliver(r);
 }
 
 static void open_send(struct replica_open *o, bool all)
@@ -460,7 +474,7 @@ void opens_durable(struct replica *r)
 void opens_wrote(struct replica *r, unsigned from, uint32_t life, const struct raft_message *m)
 {
     struct replica_open *o = open_by_id(r, m->q_wrote.id);
-    if (o == NULL || o->ended || o->fetching)
+    if (o == NULL || o->ended || (o->fetching && m->q_wrote.beaten))
         return;
     if (m->q_wrote.beaten && !o->again) {
         struct slice ops = m->q_wrote.op;
@@ -588,9 +602,7 @@ void opens_tick(struct replica *r, uint64_t now_us)
         if (open_late(o, now_us) || o->id == 0 || o->fetching || o->put > r->written)
             continue;
         open_give_way(o, now_us);
-        open_count(o); /* after a membership change, no further answer may be needed */
-        if (!o->ended && !o->fetching && o->put <= r->written)
-            open_send(o, false);
+        open_resend(o);
     }
 }
 

@@ -35,13 +35,15 @@ struct hand {
     struct buffer scratch;
     struct dots told; /* the dots that the replica reported as seen */
     uint64_t clock, now_us, asked, written;
-    bool beaten;                /* the `beaten` flag of its last reply */
-    uint64_t merges_to;         /* highest stamp that the clock accepts; 0: any */
-    uint32_t heard_to;          /* highest keyspace id that the node knows; 0: all */
-    uint32_t flushed, outlived; /* results of replica_ops.flushed */
-    bool anew;                  /* the node is re-bootstrapping a cluster */
-    struct replica_walk *walk;  /* the walk that waits for a page */
-    struct replay *replay;      /* the log replay passed to the replica at start */
+    bool beaten;                 /* the `beaten` flag of its last reply */
+    uint64_t merges_to;          /* highest stamp that the clock accepts; 0: any */
+    uint32_t heard_to;           /* highest keyspace id that the node knows; 0: all */
+    uint32_t flushed, outlived;  /* results of replica_ops.flushed */
+    bool anew;                   /* the node is re-bootstrapping a cluster */
+    struct replica_walk *walk;   /* the walk that waits for a page */
+    bool cold;                   /* the row is only on disk */
+    struct replica_fetch *fetch; /* the last one that was asked for */
+    struct replay *replay;       /* the log replay passed to the replica at start */
 };
 
 static struct key the_key(void)
@@ -56,7 +58,14 @@ static int on_get(void *ctx, const struct key *key, enum replica_access how,
                   struct record *ret_record)
 {
     struct hand *h = ctx;
+    if (h->cold)
+        return ST_COLD;
     return h->row.len == 0 ? ST_NOTFOUND : record_decode(buffer_slice(&h->row), ret_record);
+}
+
+static void on_fetch(void *ctx, const struct key *key, struct replica_fetch *fetch)
+{
+    ((struct hand *)ctx)->fetch = fetch;
 }
 
 static void on_put(void *ctx, const struct key *key, const struct record *record)
@@ -156,6 +165,7 @@ static const struct replica_ops ops = {
     .walk = on_walk,
     .walk_end = on_walk_end,
     .get = on_get,
+    .fetch = on_fetch,
     .put = on_put,
     .later = on_later,
     .freezes = on_freezes,

@@ -138,12 +138,49 @@ static void test_typed_record_is_refused(void **state)
     }
 }
 
+/* --- a record that has left memory before it was acknowledged --- */
+
+static void resend_finds_it_cold(struct hand *h)
+{
+    h->cold = true;
+    h->fetch = NULL;
+    h->written = 0;
+    h->now_us += REPLICA_RESEND_US;
+    replica_tick(h->core);
+    assert_non_null(h->fetch);
+    h->cold = false;
+}
+
+/* The record leaves as soon as it is fetched, and an answer during a fetch counts. */
+static void test_cold_record_is_resent(void **state)
+{
+    struct hand h;
+    struct replica_write w = {.key = the_key(), .need = 2, .run = on_set, .done = on_wrote};
+    hand_start(&h);
+    assert_int_equal(replica_write(h.core, &w), 0);
+    settle(&h);
+    struct raft_message answer = {.code = MESSAGE_Q_WROTE, .q_wrote.id = h.written};
+    resend_finds_it_cold(&h);
+    h.fetch->done(h.fetch, 0);
+    assert_int_equal(h.written, answer.q_wrote.id);
+
+    resend_finds_it_cold(&h);
+    tell(&h, 2, &answer, NULL, 0);
+    h.fetch->done(h.fetch, 0);
+    assert_null(w.open);
+    assert_int_equal(h.written, 0);
+    hand_end(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_increment_counts_once),   cmocka_unit_test(test_increment_not_beaten),
-        cmocka_unit_test(test_read_while_doubt_ends),   cmocka_unit_test(test_write_in_doubt),
+        cmocka_unit_test(test_increment_counts_once),
+        cmocka_unit_test(test_increment_not_beaten),
+        cmocka_unit_test(test_read_while_doubt_ends),
+        cmocka_unit_test(test_write_in_doubt),
         cmocka_unit_test(test_typed_record_is_refused),
+        cmocka_unit_test(test_cold_record_is_resent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
