@@ -17,12 +17,13 @@ x-node: &node
   stop_grace_period: 60s
   ulimits:
     nofile: 65536
-  # To a container the host is another machine, so the status page needs HTTPS. A node without a certificate makes one.
+  # To a container the host is another machine, so the status page needs HTTPS. A node without a certificate makes one,
+  # unless it has a `command`, whose flags may name one.
   entrypoint:
     - sh
     - -ec
     - |
-      if [ -z "$${TORC_TLS_CERT_FILE+set}" ] && ! grep -Eqs '^[^;#]*(tls.cert.file|include)' /etc/torc/torc.conf; then
+      if [ $$# -eq 0 ] && [ -z "$${TORC_TLS_CERT_FILE+set}" ] && ! grep -Eqs '^[^;#]*(tls.cert.file|include)' /etc/torc/torc.conf; then
         export TORC_TLS_CERT_FILE=/var/lib/torc/status-page.pem
         openssl x509 -in "$$TORC_TLS_CERT_FILE" -checkend 0 > /dev/null 2>&1 ||
           openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -subj /CN=localhost \

@@ -510,7 +510,7 @@ static int options_check(struct peers_options *o, char error[PEERS_ERROR_BYTES])
     snprintf(error, PEERS_ERROR_BYTES,
              "the cluster secret is too short: it needs at least %d bytes, best random ones",
              CONFIG_CLUSTER_SECRET_BYTES_MIN);
-    return ST_INVALID;
+    return ST_SETTING;
 }
 
 static int start(struct peers *p, char error[PEERS_ERROR_BYTES])
@@ -530,7 +530,7 @@ static int start(struct peers *p, char error[PEERS_ERROR_BYTES])
                  "without a cluster secret peers are served on loopback addresses only, and '%s' "
                  "is more: set cluster-secret, the same on all nodes",
                  p->options.addresses);
-        return ST_INVALID;
+        return ST_SETTING;
     }
     peers_referral_make(p);
     int err = thread_start(&p->thread, body, p);

@@ -92,11 +92,11 @@ struct peers_options {
 /* All but self, addresses, shards and handlers. */
 struct peers_options peers_options_default(void);
 /* The same, with what the settings say. The secret may come out of a file, and then stands in
- * `secret`; wipe it when the peers are started. ST_INVALID: what is wrong stands in error. */
+ * `secret`; wipe it when the peers are started. ST_SETTING: what is wrong stands in error. */
 int peers_options_from(const struct settings *s, struct buffer *secret,
                        struct peers_options *ret_options, char error[PEERS_ERROR_BYTES]);
 
-/* ST_INVALID, ST_EXISTS: what is wrong stands in error. Secret and addresses need not live on. */
+/* On failure, what is wrong stands in error. Secret and addresses need not live on. */
 int peers_start(const struct peers_options *options, struct peers **ret_peers,
                 char error[PEERS_ERROR_BYTES]);
 void peers_stop(struct peers *p); /* ends the thread; nothing is sent or handed over behind it */

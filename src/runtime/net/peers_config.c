@@ -60,19 +60,19 @@ int peers_options_from(const struct settings *s, struct buffer *secret,
         if (o.secret.len > 0) {
             snprintf(error, PEERS_ERROR_BYTES,
                      "cluster-secret and cluster-secret-file are both set: one will do");
-            return ST_INVALID;
+            return ST_SETTING;
         }
         if (read_secret(s->cluster_secret_file, secret) < 0) {
             snprintf(error, PEERS_ERROR_BYTES, "can't read cluster-secret-file %s: %m",
                      s->cluster_secret_file);
-            return ST_INVALID;
+            return ST_SETTING;
         }
         if (secret->len < CONFIG_CLUSTER_SECRET_BYTES_MIN) {
             snprintf(error, PEERS_ERROR_BYTES,
                      "the first line of cluster-secret-file %s is too short: it needs at least %d "
                      "bytes, best random ones",
                      s->cluster_secret_file, CONFIG_CLUSTER_SECRET_BYTES_MIN);
-            return ST_INVALID;
+            return ST_SETTING;
         }
         o.secret = buffer_slice(secret);
     }

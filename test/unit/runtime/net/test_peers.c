@@ -506,11 +506,11 @@ static void test_start_refuses(void **state)
     struct peers_options o = endpoint_options(&a, 1);
     o.secret = slice_str("");
     o.addresses = "0.0.0.0";
-    assert_int_equal(peers_start(&o, &p, error), ST_INVALID);
+    assert_int_equal(peers_start(&o, &p, error), ST_SETTING);
     assert_non_null(strstr(error, "cluster-secret"));
     o.addresses = "127.0.0.1";
     o.secret = slice_str("too short");
-    assert_int_equal(peers_start(&o, &p, error), ST_INVALID);
+    assert_int_equal(peers_start(&o, &p, error), ST_SETTING);
     assert_non_null(strstr(error, "16"));
     o.secret = slice_str("");
     endpoint_start(&a, &o); /* loopback needs none */
@@ -561,7 +561,7 @@ static void test_settings(void **state)
     assert_int_equal(set(s, "cluster-secret-file", path), 0);
     assert_int_equal(set(s, "peer-port", "7"), 0);
     write_file(path, "too short\n");
-    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_INVALID);
+    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_SETTING);
     assert_non_null(strstr(error, "too short"));
     write_file(path, "a secret of sixteen or more\nanother line\n");
     assert_int_equal(peers_options_from(s, &secret, &o, error), 0);
@@ -575,14 +575,14 @@ static void test_settings(void **state)
     assert_int_equal(peers_options_from(s, &secret, &o, error), 0);
     assert_true(slice_equal(o.secret, slice_str("sixteen bytes !!")));
     assert_int_equal(set(s, "cluster-secret", "sixteen bytes !!"), 0);
-    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_INVALID);
+    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_SETTING);
     assert_int_equal(set(s, "cluster-secret-file", ""), 0);
     assert_int_equal(peers_options_from(s, &secret, &o, error), 0);
     assert_true(slice_equal(o.secret, slice_str("sixteen bytes !!")));
     unlink(path);
     assert_int_equal(set(s, "cluster-secret", ""), 0);
     assert_int_equal(set(s, "cluster-secret-file", path), 0);
-    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_INVALID);
+    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_SETTING);
     assert_non_null(strstr(error, "No such file"));
     settings_unref(s);
 }
