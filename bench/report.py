@@ -135,8 +135,8 @@ def replication(part: Result) -> Blocks:
 
 def transactions(part: Result) -> Blocks:
     first, *variants, peer = part["cases"][0]["rounds"]
-    return [text(f"""Three nodes have default settings, [64 partitions](operations/cluster.md#choose-the-number-of-partitions), or
-                 [one leader](operations/cluster.md#one-leading-node) for all partitions. The keyspace has `ATOMIC yes` and up to
+    return [text(f"""Three nodes have default settings, [64 partitions](operations/size.md#choose-the-number-of-partitions), or
+                 [one leader](membership.md#one-leading-node) for all partitions. The keyspace has `ATOMIC yes` and up to
                  {part['keys']:,} values of 100 bytes. All clients connect to one node: the leader, if there is only one. The peer is a
                  primary with two asynchronous replicas and `appendfsync always`. At depth 32 there are two clients."""),
             *costs(part, [(first, peer), *((name, first) for name in variants)])]
@@ -159,7 +159,7 @@ def other_loads(part: Result) -> Blocks:
 
 def three_nodes(part: Result) -> Blocks:
     return [text("""A write is acknowledged when two of three nodes have synced it (`fsync always`). The columns are a strong
-                 keyspace, a [quorum keyspace](keyspaces.md) and etcd. Strong reads and etcd's reads are linearizable. Their
+                 keyspace, a [quorum keyspace](develop/quorum.md) and etcd. Strong reads and etcd's reads are linearizable. Their
                  clients connect to the leaders; going through another node adds a hop. etcd is loaded through its Go client
                  (`bench/etcd/load.go`)."""),
             *comparison(part)]
@@ -269,7 +269,7 @@ def similar_jobs(part: Result) -> Blocks:
 
 
 def cluster_queues(part: Result) -> Blocks:
-    return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](queues.md) and in a
+    return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](develop/queues.md) and in a
                  default one. All clients connect to one node, which need not be the leader. The others are single servers with
                  `appendfsync always`. The logged bytes are those of one node."""),
             *jobs(part)]
@@ -317,7 +317,7 @@ def move(part: Result) -> Blocks:
 
 
 def siblings(part: Result) -> Blocks:
-    return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](siblings.md) and a plain one, each with
+    return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](develop/quorum.md#keep-both-values) and a plain one, each with
                  {part['keys']:,} values of 100 bytes. A round reads or replaces each value once, without conflicts.
                  {part['clients']} clients of `bench/siblings.py` use all nodes, at depth {part['depth']}."""),
             *comparison(part, None)]
@@ -484,7 +484,7 @@ def introduction(trial: bool) -> Blocks:
             *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if trial else []),
             text("""Each section is one run, so compare figures only within a section. For rates a ratio above 1 is better, and for
                  times one below 1. [Method](#method) explains the columns. To measure your own deployment, use
-                 [`torc bench`](bench.md). Unless a section says otherwise:""")]
+                 [`torc bench`](torc.md#measure-a-server). Unless a section says otherwise:""")]
 
 
 def method(approximate: bool) -> Blocks:

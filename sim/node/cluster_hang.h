@@ -13,7 +13,7 @@
 
 #include "sim/node/cluster_app.h"
 
-/* The failover time that docs/operations/recovery.md promises. */
+/* The failover time that docs/operations/disks.md promises. */
 #define CLUSTER_HANG_LED_US 10000000
 
 struct cluster_hang {

@@ -317,7 +317,7 @@ static void print_features(struct buffer *out)
         out,
         "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
         "Features decide whether you can [roll back an upgrade](operations/upgrade.md#roll-back).\n"
-        "`Since` is the first [release](operations/upgrade.md#releases) that knows the feature.\n\n"
+        "`Since` is the first [release](releases.md) that knows the feature.\n\n"
         "## Features that prevent a rollback\n\n"
         "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
         "member must know the feature first.\n"

@@ -29,7 +29,7 @@ differences are the most likely to break a program:
   [`ATOMIC`](keyspaces.md#atomic-mget-exists-and-del). Pipelined commands on different keys
   [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
 - **Failover.** A write can get [`-UNCERTAIN`](guarantees.md#what-an-error-means): it may or may not have been applied.
-- **Eviction and expiry.** With persistence only a keyspace's [size limit](size-limits.md) evicts keys, and a key that is only on disk sends no `expired` event.
+- **Eviction and expiry.** With persistence only a keyspace's [size limit](develop/cache.md) evicts keys, and a key that is only on disk sends no `expired` event.
 
 Some output varies by nature and may also differ: the order of `KEYS`, `SCAN`, sets and large hashes, fields of `INFO`, `COMMAND` and
 `CLIENT LIST` that no tool reads, `DUMP` payloads, sizes in `MEMORY`, process ids, times, and error messages that name

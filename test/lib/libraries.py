@@ -106,7 +106,7 @@ ALONE = {"Flask-Limiter: reset()"}
 HEAD = """# Libraries on top of Redis
 
 These %d libraries run unchanged on a single node and on a cluster of three nodes. Many of the npm libraries are also tested with
-cluster clients. [Queues](queues.md) has the settings for job queues. Each is listed with the version tested.
+cluster clients. [Queues](develop/queues.md) has the settings for job queues. Each is listed with the version tested.
 
 | Purpose | From npm | From Debian |
 |---|---|---|

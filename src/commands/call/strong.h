@@ -1,6 +1,6 @@
 /* Which commands need a strong keyspace. In a quorum keyspace no replica is sure to have a key's
  * latest value. So there is no atomic read-modify-write, and no atomicity across keys
- * (docs/keyspaces.md). */
+ * (docs/develop/quorum.md). */
 #pragma once
 
 #include "catalog/command.h"
