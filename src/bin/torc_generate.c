@@ -237,8 +237,9 @@ static void print_torc(struct buffer *out)
                            " is `torc` without a command.\n");
     append_options(out, OPTIONS_GENERAL, "General");
     append_options(out, OPTIONS_FILES, "[Import and export](import.md)");
-    append_options(out, OPTIONS_WATCH, "[Watch](changes.md)");
-    append_options(out, OPTIONS_CLUSTER, "[Cluster](operations/cluster.md) and [etcd](etcd.md)");
+    append_options(out, OPTIONS_WATCH, "[Watch](develop/events.md)");
+    append_options(out, OPTIONS_CLUSTER,
+                   "[Cluster](operations/cluster.md) and [etcd](develop/etcd.md)");
     append_options(out, OPTIONS_BENCH, "[Bench](#measure-a-server)");
     append_options(out, OPTIONS_BACKUP, "[Backup](operations/backup.md)");
 }
@@ -324,7 +325,7 @@ static void print_features(struct buffer *out)
         "**A feature cannot be switched off**, and a build that does not know it can no longer be "
         "a member.\n"
         "From feature 25 on, such a build also [refuses the data "
-        "directory](operations/upgrade.md#roll-back).\n\n"
+        "directory](releases.md#rollbacks-by-release).\n\n"
         "| Number | Since | Allows | Switched on by |\n|---|---|---|---|\n");
 #define SWITCHED(number, NAME, allows, by) append_feature(out, number, allows, by);
 #define ANNOUNCED(...)
