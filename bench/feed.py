@@ -97,5 +97,5 @@ def measure_kind(plan: Plan, title: str, kind: typing.Callable[[Programs], Serve
 
 def measure(plan: Plan) -> Result:
     common = f"--keys {plan.size(KEYS)} --for {plan.time()}"
-    cases = [measure_kind(plan, "standalone", Torc, common), measure_kind(plan, "three nodes", TorcCluster, common)]
+    cases = [measure_kind(plan, "single node", Torc, common), measure_kind(plan, "three nodes", TorcCluster, common)]
     return {"common": common, "cases": cases, "probes_per_s": PROBES_PER_S, "count": CATCH_UP_COUNT}
