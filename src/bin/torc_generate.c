@@ -237,8 +237,9 @@ static void print_torc(struct buffer *out)
                            " is `torc` without a command.\n");
     append_options(out, OPTIONS_GENERAL, "General");
     append_options(out, OPTIONS_FILES, "[Import and export](import.md)");
-    append_options(out, OPTIONS_WATCH, "[Watch](changes.md)");
-    append_options(out, OPTIONS_CLUSTER, "[Cluster](operations/cluster.md) and [etcd](etcd.md)");
+    append_options(out, OPTIONS_WATCH, "[Watch](develop/events.md)");
+    append_options(out, OPTIONS_CLUSTER,
+                   "[Cluster](operations/cluster.md) and [etcd](develop/etcd.md)");
     append_options(out, OPTIONS_BENCH, "[Bench](#measure-a-server)");
     append_options(out, OPTIONS_BACKUP, "[Backup](operations/backup.md)");
 }
@@ -317,14 +318,14 @@ static void print_features(struct buffer *out)
         out,
         "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
         "Features decide whether you can [roll back an upgrade](operations/upgrade.md#roll-back).\n"
-        "`Since` is the first [release](operations/upgrade.md#releases) that knows the feature.\n\n"
+        "`Since` is the first [release](releases.md) that knows the feature.\n\n"
         "## Features that prevent a rollback\n\n"
         "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
         "member must know the feature first.\n"
         "**A feature cannot be switched off**, and a build that does not know it can no longer be "
         "a member.\n"
         "From feature 25 on, such a build also [refuses the data "
-        "directory](operations/upgrade.md#roll-back).\n\n"
+        "directory](releases.md#rollbacks-by-release).\n\n"
         "| Number | Since | Allows | Switched on by |\n|---|---|---|---|\n");
 #define SWITCHED(number, NAME, allows, by) append_feature(out, number, allows, by);
 #define ANNOUNCED(...)
