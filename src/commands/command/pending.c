@@ -21,6 +21,26 @@ void call_resume(struct call *c)
     dispatch_resumed(c->session);
 }
 
+static void clear_holder(struct call *c)
+{
+    struct call **holder = c->pending->impl;
+    CHECK(*holder == c);
+    *holder = NULL;
+}
+
+void call_await(struct call **holder)
+{
+    call_suspend(*holder, clear_holder);
+    (*holder)->pending->impl = holder;
+}
+
+void call_await_end(struct call **holder)
+{
+    struct call *c = *holder;
+    if (c != NULL && c->pending->cancel == clear_holder && c->pending->impl == holder)
+        call_resume(c);
+}
+
 void pending_free(struct call_pending *p)
 {
     free(p->call.state);

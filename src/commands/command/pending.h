@@ -14,7 +14,7 @@ struct call_pending {
     bool blocks;
     enum blocking_end unblocked;
     void (*cancel)(struct call *c);
-    void *impl; /* private to the code that suspended the call */
+    void *impl; /* the work that the call waits for; unlike call.state, it is not freed here */
 };
 void pending_cancel(struct session *s);
 void pending_free(struct call_pending *p);
@@ -58,3 +58,9 @@ void call_count(struct call *c, uint32_t keyspace, call_count_fn *then);
  * runs and the call is freed. */
 void call_suspend(struct call *c, void (*cancel)(struct call *c));
 void call_resume(struct call *c);
+
+/* Suspends the call for work that can't be stopped, and that frees itself when it ends. `holder` is
+ * the work's pointer to the call. It becomes NULL if the client disconnects. */
+void call_await(struct call **holder);
+/* Resumes that call, unless its client is gone or it has been suspended for other work since. */
+void call_await_end(struct call **holder);

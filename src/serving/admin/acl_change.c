@@ -46,17 +46,10 @@ static void on_stored(void *owner, int st)
     struct change *change = owner;
     struct call *c = change->call;
     if (c != NULL) {
-        c->state = NULL; /* freed below, not by the call */
         reply_changed(c, st, change->deleted);
         call_resume(c);
     }
     free(change);
-}
-
-static void change_cancel(struct call *c)
-{
-    ((struct change *)c->state)->call = NULL;
-    c->state = NULL;
 }
 
 /* Installs and stores the users on a standalone node, with all shards held. Takes ownership of
@@ -75,9 +68,7 @@ static void publish(struct call *c, struct users *users, int64_t deleted)
         reply_changed(c, 0, deleted);
         return;
     }
-    free(c->state);
-    c->state = change;
-    call_suspend(c, change_cancel);
+    call_await(&change->call);
 }
 
 /* Refreshes the users from this shard's view. While the node is loading, replies with an error and
@@ -98,9 +89,7 @@ static bool may_begin(struct call *c)
  * shards apply it, and all reachable members have it. A change based on outdated users is retried
  * once this node has caught up. */
 struct following {
-    /* Must be first, so that cluster_change() sees that the call continues. NULL: the client is
-     * gone. */
-    struct call *call;
+    struct call *call; /* NULL: the client is gone */
     struct env_timer timer;
     struct cluster_spread spread;
     struct front *front;
@@ -129,7 +118,6 @@ static void on_spread(struct cluster_spread *spread)
                   cluster_look_name(w->front->shard->view, spread->left[i]),
                   (unsigned long long)w->epoch);
     if (c != NULL) {
-        c->state = NULL; /* freed below, not by the call */
         reply_changed(c, 0, w->deleted);
         call_resume(c);
     }
@@ -151,23 +139,15 @@ static void on_look(struct env_timer *timer)
         return;
     }
     if (c != NULL) {
-        c->state = NULL; /* freed below, not by the call */
         if (w->again)
             c->command->handler(c);
         else
             reply_error(
                 c,
                 "UNCERTAIN the change is made, but not all connections of this node apply it yet");
-        if (c->state == NULL) /* else another change is under way */
-            call_resume(c);
     }
+    call_await_end(&w->call);
     free(w);
-}
-
-static void follow_cancel(struct call *c)
-{
-    ((struct following *)c->state)->call = NULL;
-    c->state = NULL;
 }
 
 /* more: the command has further changes to make. */
@@ -189,9 +169,7 @@ static void follow(struct call *c, const struct cluster_result *result, int64_t 
                             .until_us =
                                 front_now_us(c->front) + timing_wait_us(c->node, FOLLOW_US_MAX),
                             .deleted = deleted};
-    free(c->state);
-    c->state = w;
-    call_suspend(c, follow_cancel);
+    call_await(&w->call);
     env->ops->timer(env, &w->timer, front_now_us(c->front));
 }
 

@@ -144,12 +144,6 @@ static void store_done(struct work *work)
     call_resume(c);
 }
 
-static void store_cancel(struct call *c)
-{
-    struct storing **s = c->state;
-    (*s)->call = NULL;
-}
-
 static void tell_node(struct call *c, enum node_backups_report report, const char *text)
 {
     struct env *env = c->shard->env;
@@ -158,15 +152,13 @@ static void tell_node(struct call *c, enum node_backups_report report, const cha
         reply_ok(c);
         return;
     }
-    struct storing *s = mem_zalloc(sizeof(*s)), **state = mem_alloc(sizeof(struct storing *));
+    struct storing *s = mem_zalloc(sizeof(*s));
     s->work = (struct work){.run = store_run, .done = store_done, .klass = WORK_READ};
     s->node = c->node;
     s->call = c;
     s->report = report;
     snprintf(s->text, sizeof(s->text), "%s", text);
-    *state = s;
-    c->state = state;
-    call_suspend(c, store_cancel);
+    call_await(&s->call);
     env->ops->work(env, &s->work);
 }
 

@@ -129,7 +129,6 @@ void cluster_reply_refusal(struct call *c, int st, const struct cluster_result *
 static void change_end(struct change *change)
 {
     struct call *c = change->c;
-    bool over = c != NULL;
     if (c != NULL) {
         if (change->result.st < 0 && !change->judged)
             cluster_reply_refusal(c, 0, &change->result);
@@ -137,11 +136,9 @@ static void change_end(struct change *change)
             change->then(c, &change->result);
         else
             reply_status(c, change->status);
-        over = *(struct change **)c->state == change; /* else another one was begun */
     }
+    call_await_end(&change->c);
     free(change);
-    if (over)
-        call_resume(c);
 }
 
 static bool is_seen(const struct change *change)
@@ -202,12 +199,6 @@ static void on_answer(struct cluster_proposal *p, int st, const struct cluster_r
     env->ops->timer(env, &change->timer, now_us + SEEN_EVERY_US);
 }
 
-static void change_cancelled(struct call *c)
-{
-    struct change **change = c->state;
-    (*change)->c = NULL;
-}
-
 static void begin(struct call *c, const struct cluster_command *command, cluster_then_fn *then,
                   bool judged, const char *status)
 {
@@ -225,12 +216,8 @@ static void begin(struct call *c, const struct cluster_command *command, cluster
     change->status = status;
     if (command->code == CLUSTER_KEYSPACE_DROP)
         change->drop = flush_log_request(c, call_arg(c, 2));
-    struct change **state = mem_alloc(sizeof(*state));
-    *state = change;
-    free(c->state);
-    c->state = state;
     cluster_command_encode(&bytes, command);
-    call_suspend(c, change_cancelled);
+    call_await(&change->c);
     cluster_propose(c->shard, &change->proposal, buffer_slice(&bytes));
 }
 
@@ -243,11 +230,6 @@ void cluster_change_judged(struct call *c, const struct cluster_command *command
                            cluster_then_fn *then)
 {
     begin(c, command, then, true, "OK");
-}
-
-void cluster_change_hand_on(struct call *c)
-{
-    *(struct change **)c->state = NULL;
 }
 
 /* --- members --- */

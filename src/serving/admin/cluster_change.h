@@ -13,9 +13,6 @@ void cluster_change(struct call *c, const struct cluster_command *command, clust
 void cluster_change_judged(struct call *c, const struct cluster_command *command,
                            cluster_then_fn *then);
 
-/* In `then`: the call does not end with this change, but is suspended by something else. */
-void cluster_change_hand_on(struct call *c);
-
 /* A setting of the cluster gets that value, which can be read, unless a member does not know it. */
 void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct slice value);
 

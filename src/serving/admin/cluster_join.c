@@ -273,17 +273,10 @@ static void on_join_timer(struct env_timer *timer)
         call_resume(c);
 }
 
-static void join_cancelled(struct call *c)
-{
-    struct join **j = c->state;
-    (*j)->c = NULL;
-}
-
 static void join_wait(struct call *c, const char *address, uint64_t member)
 {
     struct env *env = c->shard->env;
     struct join *j = mem_zalloc(sizeof(*j));
-    struct join **state = mem_dup(&j, sizeof(j));
     uint64_t now_us = env->ops->now_mono_us(env);
     *j = (struct join){.timer.fire = on_join_timer,
                        .c = c,
@@ -292,9 +285,7 @@ static void join_wait(struct call *c, const char *address, uint64_t member)
                        .member = member,
                        .begun_us = now_us};
     snprintf(j->address, sizeof(j->address), "%s", address);
-    free(c->state);
-    c->state = state;
-    call_suspend(c, join_cancelled);
+    call_await(&j->c);
     env->ops->timer(env, &j->timer, now_us + JOIN_EVERY_US);
 }
 

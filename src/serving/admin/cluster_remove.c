@@ -156,16 +156,8 @@ static void on_timer(struct env_timer *timer)
     }
     if (c != NULL)
         decide(c, &r->command, r->node);
-    bool over = c != NULL && *(struct removal **)c->state == r; /* false if a proposal is pending */
+    call_await_end(&r->c);
     free(r);
-    if (over)
-        call_resume(c);
-}
-
-static void removal_cancelled(struct call *c)
-{
-    struct removal **r = c->state;
-    (*r)->c = NULL;
 }
 
 static void wait(struct call *c, const struct cluster_command *command, uint64_t node)
@@ -179,9 +171,7 @@ static void wait(struct call *c, const struct cluster_command *command, uint64_t
                           .node = node,
                           .until_us = now_us + timing_wait_us(c->node, JUDGED_US_MAX),
                           .command = *command};
-    free(c->state);
-    c->state = mem_dup(&r, sizeof(r));
-    call_suspend(c, removal_cancelled);
+    call_await(&r->c);
     env->ops->timer(env, &r->timer, now_us + JUDGED_EVERY_US);
 }
 

@@ -43,20 +43,12 @@ static void reply_result(struct call *c, int st, const char *error)
 /* --- in a cluster --- */
 
 struct spreading {
-    /* Must be first, so that cluster_change() sees that the call continues. NULL: the client is
-     * gone. */
-    struct call *call;
+    struct call *call; /* NULL: the client is gone */
     struct cluster_spread spread;
     struct env_timer timer;
     uint64_t epoch;
     bool uncertain; /* a majority of the voters may still grant leases on the old libraries */
 };
-
-static void spreading_cancel(struct call *c)
-{
-    ((struct spreading *)c->state)->call = NULL;
-    c->state = NULL;
-}
 
 static void spreading_end(struct env_timer *timer)
 {
@@ -71,7 +63,8 @@ static void spreading_end(struct env_timer *timer)
                        "ones: check CLUSTER STATUS");
     else
         reply_result(c, 0, "");
-    call_resume(c); /* frees `w` */
+    call_resume(c);
+    free(w);
 }
 
 static void on_spread(struct cluster_spread *spread)
@@ -101,9 +94,7 @@ static void on_applied(struct call *c, const struct cluster_result *result)
     struct spreading *w = mem_alloc(sizeof(*w));
     *w = (struct spreading){
         .call = c, .spread.done = on_spread, .timer.fire = spreading_end, .epoch = result->epoch};
-    free(c->state);
-    c->state = w;
-    call_suspend(c, spreading_cancel);
+    call_await(&w->call);
     cluster_spread(c->shard, &w->spread, w->epoch);
 }
 

@@ -57,7 +57,6 @@ static void history_behind_create(struct call *c, const struct cluster_result *r
                        "ALTER with HISTORY");
         return;
     }
-    cluster_change_hand_on(c);
     c->front->group->relay->history(c, k, (uint32_t)o.history_s);
 }
 

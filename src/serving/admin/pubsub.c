@@ -106,7 +106,7 @@ static bool fits(struct call *c, enum topic_kind kind)
 
 /* The progress of a subscribe or unsubscribe command. Thousands of names take several turns. */
 struct naming {
-    struct pubsub_rest rest; /* must be first */
+    struct pubsub_rest rest;
     void (*one)(struct session *s, enum topic_kind kind, struct slice name);
     enum topic_kind kind;
     int next; /* index of the next argument */
@@ -139,8 +139,8 @@ static bool naming_run(struct call *c, struct naming *n)
         if (c->pending == NULL || done % NAMES_A_LOOK != 0 || front_now_us(c->front) < end_us)
             continue;
         if (c->state == NULL)
-            c->state = mem_dup(n, sizeof(*n));
-        pubsub_next_turn(c, c->state, naming_go_on, NULL);
+            n = c->state = mem_dup(n, sizeof(*n));
+        pubsub_next_turn(c, &n->rest, naming_go_on, NULL);
         return false;
     }
     return true;
@@ -226,7 +226,7 @@ void cmd_spublish(struct call *c)
 
 /* Collects the names, over several turns if there are many, for a single reply. */
 struct listing {
-    struct pubsub_rest rest; /* must be first */
+    struct pubsub_rest rest;
     enum topic_kind kind;
     struct pubsub_walk walk;
     uint64_t count;
@@ -253,8 +253,8 @@ static bool listing_run(struct call *c, struct listing *l)
         if (c->pending == NULL || done % NAMES_A_LOOK != 0 || front_now_us(c->front) < end_us)
             continue;
         if (c->state == NULL)
-            c->state = mem_dup(l, sizeof(*l));
-        pubsub_next_turn(c, c->state, listing_go_on, listing_cancel);
+            l = c->state = mem_dup(l, sizeof(*l));
+        pubsub_next_turn(c, &l->rest, listing_go_on, listing_cancel);
         return false;
     }
     struct iovec iov;

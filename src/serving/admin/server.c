@@ -184,12 +184,6 @@ static void save_done(struct node_snapshot *snapshot, int st)
     call_resume(c);
 }
 
-static void save_cancelled(struct call *c)
-{
-    struct save **save = c->state;
-    (*save)->c = NULL;
-}
-
 /* Begins a snapshot. waits: the reply comes when it is done. false: the error was replied. */
 static bool save_begin(struct call *c, bool waits)
 {
@@ -215,12 +209,8 @@ static bool save_begin(struct call *c, bool waits)
         return false;
     }
     __atomic_store_n(&saves->started_ms, front_wall_ms(c->front), __ATOMIC_RELAXED);
-    if (waits) {
-        struct save **state = mem_alloc(sizeof(*state));
-        *state = save;
-        c->state = state;
-        call_suspend(c, save_cancelled);
-    }
+    if (waits)
+        call_await(&save->c);
     return true;
 }
 

@@ -163,7 +163,6 @@ static void check_done(struct work *work)
     if (c != NULL) {
         c->suspended = false;
         c->pending->cancel = NULL;
-        c->state = NULL; /* it is not the call's to free */
         const struct user *u = still_matched(check);
         if (u == NULL)
             refuse(c, slice_str(check->user));
@@ -178,8 +177,7 @@ static void check_done(struct work *work)
 
 static void check_cancel(struct call *c)
 {
-    struct auth_check *check = c->state;
-    c->state = NULL;
+    struct auth_check *check = c->pending->impl;
     if (check->front->auth_running == check) {
         check->call = NULL;
         return;
@@ -206,7 +204,7 @@ static void check_begin(struct call *c, const struct user *u, struct buffer *has
     check->len = password.len;
     if (password.len > 0)
         memcpy(check->password, password.data, password.len);
-    c->state = check;
+    c->pending->impl = check;
     call_suspend(c, check_cancel);
     list_push_back(&c->front->auth_waiting, &check->link);
     check_next(c->front);

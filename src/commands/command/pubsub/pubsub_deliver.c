@@ -347,7 +347,7 @@ bool pubsub_takes_long(const struct session *s, const struct call *c)
 
 static void rest_cancel(struct call *c)
 {
-    struct pubsub_rest *rest = c->state;
+    struct pubsub_rest *rest = c->pending->impl;
     list_remove(&rest->link);
     if (rest->cancel != NULL)
         rest->cancel(c);
@@ -361,6 +361,7 @@ void pubsub_next_turn(struct call *c, struct pubsub_rest *rest, void (*go_on)(st
     rest->call = c;
     rest->go_on = go_on;
     rest->cancel = cancel;
+    c->pending->impl = rest;
     list_push_back(&b->rests, &rest->link);
     if (!c->suspended)
         call_suspend(c, rest_cancel);

@@ -509,12 +509,6 @@ static void at_image(struct env_task *task, struct shard *on)
     }
 }
 
-static void on_cancel(struct call *c)
-{
-    struct read **r = c->state;
-    (*r)->call = NULL;
-}
-
 void backup_read(struct call *c, uint64_t id, uint16_t place, enum backup_part part, uint64_t page,
                  uint64_t since)
 {
@@ -542,10 +536,7 @@ void backup_read(struct call *c, uint64_t id, uint16_t place, enum backup_part p
         read_end(r);
         return;
     }
-    struct read **state = mem_alloc(sizeof(struct read *));
-    *state = r;
-    c->state = state;
-    call_suspend(c, on_cancel);
+    call_await(&r->call);
 }
 
 struct end {
