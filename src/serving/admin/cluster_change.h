@@ -12,9 +12,13 @@ void cluster_change(struct call *c, const struct cluster_command *command, clust
 /* The same, but `then` is given refusals, too. It may begin another change instead of replying. */
 void cluster_change_judged(struct call *c, const struct cluster_command *command,
                            cluster_then_fn *then);
+/* As cluster_change() without `then`, but replies `status`, a static text, in place of OK. */
+void cluster_change_replying(struct call *c, const struct cluster_command *command,
+                             const char *status);
 
 /* A setting of the cluster gets that value, which can be read, unless a member does not know it. */
 void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct slice value);
+void cluster_change_unset(struct call *c, enum cluster_setting_id id);
 
 /* Why the cluster log surely takes no change now, and what to do about it. false: it may take one,
  * and the text is empty. */
