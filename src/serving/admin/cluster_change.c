@@ -32,8 +32,10 @@ struct change {
     struct call *c; /* NULL: the client is gone */
     struct shard *home;
     cluster_then_fn *then;
-    const char *status; /* the reply if there is no `then`; static */
-    bool judged;        /* refusals are for `then` */
+    const char *status;           /* the reply if there is no `then`; static */
+    bool judged;                  /* refusals are for `then` */
+    void (*next)(struct call *c); /* of cluster_switch_on(), in place of `then` */
+    uint64_t features;            /* still to switch on before `next` */
     struct cluster_result result;
     uint64_t until_us;
     struct flush_request drop; /* only for KEYSPACE DROP */
@@ -122,7 +124,9 @@ static void change_end(struct change *change)
 {
     struct call *c = change->c;
     if (c != NULL) {
-        if (change->result.st < 0 && !change->judged)
+        if (change->next != NULL && (change->result.st >= 0 || change->result.st == ST_EXISTS))
+            cluster_switch_on(c, change->features, change->next);
+        else if (change->result.st < 0 && !change->judged)
             cluster_reply_refusal(c, 0, &change->result);
         else if (change->then != NULL)
             change->then(c, &change->result);
@@ -148,7 +152,8 @@ static void on_spread(struct cluster_spread *spread)
 /* This node has it, or will not in time. */
 static void change_spread(struct change *change)
 {
-    if (change->c == NULL || change->then != NULL || change->result.st < 0 || !is_seen(change)) {
+    if (change->c == NULL || change->then != NULL || change->next != NULL ||
+        change->result.st < 0 || !is_seen(change)) {
         change_end(change);
         return;
     }
@@ -191,21 +196,19 @@ static void on_answer(struct cluster_proposal *p, int st, const struct cluster_r
     env->ops->timer(env, &change->timer, now_us + SEEN_EVERY_US);
 }
 
-static void begin(struct call *c, const struct cluster_command *command, cluster_then_fn *then,
-                  bool judged, const char *status)
+/* `ending` has the fields that say how the change ends. */
+static void begin(struct call *c, const struct cluster_command *command,
+                  const struct change *ending)
 {
     if (!cluster_changeable(c))
         return;
-    struct change *change = mem_zalloc(sizeof(*change));
+    struct change *change = mem_dup(ending, sizeof(*ending));
     BUFFER_AUTO struct buffer bytes = {0};
     change->proposal.done = on_answer;
     change->proposal.orphan = change;
     change->timer.fire = on_timer;
     change->c = c;
     change->home = c->shard;
-    change->then = then;
-    change->judged = judged;
-    change->status = status;
     if (command->code == CLUSTER_KEYSPACE_DROP)
         change->drop = flush_log_request(c, call_arg(c, 2));
     cluster_command_encode(&bytes, command);
@@ -215,19 +218,30 @@ static void begin(struct call *c, const struct cluster_command *command, cluster
 
 void cluster_change(struct call *c, const struct cluster_command *command, cluster_then_fn *then)
 {
-    begin(c, command, then, false, "OK");
+    begin(c, command, &(struct change){.then = then, .status = "OK"});
 }
 
 void cluster_change_judged(struct call *c, const struct cluster_command *command,
                            cluster_then_fn *then)
 {
-    begin(c, command, then, true, "OK");
+    begin(c, command, &(struct change){.then = then, .status = "OK", .judged = true});
 }
 
 void cluster_change_replying(struct call *c, const struct cluster_command *command,
                              const char *status)
 {
-    begin(c, command, NULL, false, status);
+    begin(c, command, &(struct change){.status = status});
+}
+
+void cluster_switch_on(struct call *c, uint64_t features, void (*next)(struct call *c))
+{
+    if (features == 0) {
+        next(c);
+        return;
+    }
+    uint8_t newest = (uint8_t)(63 - __builtin_clzll(features));
+    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {.feature = newest}};
+    begin(c, &on, &(struct change){.next = next, .features = features & ~(UINT64_C(1) << newest)});
 }
 
 /* --- checks and changes that several commands share --- */

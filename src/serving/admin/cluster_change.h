@@ -16,6 +16,13 @@ void cluster_change_judged(struct call *c, const struct cluster_command *command
 void cluster_change_replying(struct call *c, const struct cluster_command *command,
                              const char *status);
 
+/* Proposes each feature of the bitmask, then runs `next`; at once if the mask is empty. A feature
+ * that is already on is no error. Any other refusal is replied, and ends the call.
+ *
+ * The newest feature goes first. A build that knows it knows the older ones too, so none of those
+ * is refused after one was irreversibly switched on. */
+void cluster_switch_on(struct call *c, uint64_t features, void (*next)(struct call *c));
+
 /* A setting of the cluster gets that value, which can be read, unless a member does not know it. */
 void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct slice value);
 void cluster_change_unset(struct call *c, enum cluster_setting_id id);

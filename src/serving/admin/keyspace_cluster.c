@@ -36,6 +36,14 @@ static uint8_t quorum_replicas(const struct call *c, const struct keyspace_optio
                                                                                 : o->replicas);
 }
 
+/* For the steps after the first, which has validated the options. */
+static struct keyspace_options options_of(struct call *c)
+{
+    struct keyspace_options o;
+    CHECK(keyspace_options_parse(c, &o));
+    return o;
+}
+
 static void history_in_cluster(struct call *c, const struct cluster_keyspace *k,
                                const struct keyspace_options *o)
 {
@@ -50,8 +58,7 @@ static void history_behind_create(struct call *c, const struct cluster_result *r
 {
     const struct cluster_keyspace *k =
         cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
-    struct keyspace_options o;
-    CHECK(keyspace_options_parse(c, &o)); /* already validated */
+    const struct keyspace_options o = options_of(c);
     if (k == NULL) {
         reply_error(c, "UNCERTAIN the keyspace was created, but has no history yet: run KEYSPACE "
                        "ALTER with HISTORY");
@@ -60,36 +67,36 @@ static void history_behind_create(struct call *c, const struct cluster_result *r
     c->front->group->relay->history(c, k, (uint32_t)o.history_s);
 }
 
-static void switch_on(struct call *c, uint8_t feature, cluster_then_fn *then)
-{
-    struct cluster_command command = {.code = CLUSTER_FEATURE, .feature = {.feature = feature}};
-    cluster_change_judged(c, &command, then);
-}
-
-/* The last step of ALTER. In CREATE only the history follows it. */
-static void atomic_behind_feature(struct call *c, const struct cluster_result *result)
+/* The keyspace whose `option` is to be set. Returns NULL after replying with an error. */
+static const struct cluster_keyspace *keyspace_to_set(struct call *c, const char *option)
 {
     const struct cluster_keyspace *k =
         cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
-    struct keyspace_options o;
-    CHECK(keyspace_options_parse(c, &o)); /* already validated */
-    if (result->st < 0 && result->st != ST_EXISTS) {
-        cluster_reply_refusal(c, 0, result);
-    } else if (k == NULL) {
-        reply_error(c, "UNCERTAIN ATOMIC was not set, as this node does not find the keyspace: "
-                       "check KEYSPACE INFO, and run KEYSPACE ALTER");
-    } else {
-        const struct cluster_command command = {
-            .code = CLUSTER_ATOMIC,
-            .atomic = {.keyspace = k->id, .epoch = k->epoch, .on = o.atomic},
-        };
-        cluster_change(c, &command, o.history_s > 0 ? history_behind_create : NULL);
-    }
+    if (k == NULL)
+        reply_error(c,
+                    "UNCERTAIN %s was not set, as this node does not find the keyspace: "
+                    "check KEYSPACE INFO, and run KEYSPACE ALTER",
+                    option);
+    return k;
+}
+
+/* The last step of ALTER. In CREATE only the history follows it. */
+static void set_atomic(struct call *c)
+{
+    const struct cluster_keyspace *k = keyspace_to_set(c, "ATOMIC");
+    if (k == NULL)
+        return;
+    const struct keyspace_options o = options_of(c);
+    const struct cluster_command command = {
+        .code = CLUSTER_ATOMIC,
+        .atomic = {.keyspace = k->id, .epoch = k->epoch, .on = o.atomic},
+    };
+    cluster_change(c, &command, o.history_s > 0 ? history_behind_create : NULL);
 }
 
 static void atomic_behind_create(struct call *c, const struct cluster_result *result)
 {
-    switch_on(c, WIRE_FEATURE_RESHARD, atomic_behind_feature);
+    cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_RESHARD, set_atomic);
 }
 
 static void atomic_in_cluster(struct call *c, const struct cluster_keyspace *k, bool on)
@@ -100,7 +107,7 @@ static void atomic_in_cluster(struct call *c, const struct cluster_keyspace *k, 
     else if (!on && !(cluster_state_features(s) >> WIRE_FEATURE_RESHARD & 1))
         reply_ok(c); /* it was never set, and older members do not know the command */
     else
-        switch_on(c, WIRE_FEATURE_RESHARD, atomic_behind_feature);
+        cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_RESHARD, set_atomic);
 }
 
 static cluster_then_fn *behind_limit(const struct keyspace_options *o)
@@ -110,33 +117,26 @@ static cluster_then_fn *behind_limit(const struct keyspace_options *o)
     return o->history_s > 0 ? history_behind_create : NULL;
 }
 
-static void limit_behind_feature(struct call *c, const struct cluster_result *result)
+static void set_limit(struct call *c)
 {
-    const struct cluster_keyspace *k =
-        cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
-    struct keyspace_options o;
-    CHECK(keyspace_options_parse(c, &o)); /* already validated */
-    if (result->st < 0 && result->st != ST_EXISTS) {
-        cluster_reply_refusal(c, 0, result);
-    } else if (k == NULL) {
-        reply_error(c, "UNCERTAIN MAXSIZE was not set, as this node does not find the keyspace: "
-                       "check KEYSPACE INFO, and run KEYSPACE ALTER");
-    } else {
-        const struct size_limit limit = keyspace_limit_after(&o, k->limit);
-        const struct cluster_command command = {
-            .code = CLUSTER_MAXSIZE,
-            .maxsize = {.keyspace = k->id,
-                        .epoch = k->epoch,
-                        .bytes = limit.bytes,
-                        .policy = limit.policy},
-        };
-        cluster_change(c, &command, behind_limit(&o));
-    }
+    const struct cluster_keyspace *k = keyspace_to_set(c, "MAXSIZE");
+    if (k == NULL)
+        return;
+    const struct keyspace_options o = options_of(c);
+    const struct size_limit limit = keyspace_limit_after(&o, k->limit);
+    const struct cluster_command command = {
+        .code = CLUSTER_MAXSIZE,
+        .maxsize = {.keyspace = k->id,
+                    .epoch = k->epoch,
+                    .bytes = limit.bytes,
+                    .policy = limit.policy},
+    };
+    cluster_change(c, &command, behind_limit(&o));
 }
 
 static void limit_behind_create(struct call *c, const struct cluster_result *result)
 {
-    switch_on(c, WIRE_FEATURE_MAXSIZE, limit_behind_feature);
+    cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_MAXSIZE, set_limit);
 }
 
 static void limit_in_cluster(struct call *c, const struct cluster_keyspace *k,
@@ -150,9 +150,9 @@ static void limit_in_cluster(struct call *c, const struct cluster_keyspace *k,
              !keyspace_limit_confirmed(c, k->place, o, k->limit))
         return;
     else if (cluster_state_features(s) >> WIRE_FEATURE_MAXSIZE & 1)
-        limit_behind_feature(c, &(struct cluster_result){0});
+        set_limit(c);
     else if (limit.bytes != 0)
-        switch_on(c, WIRE_FEATURE_MAXSIZE, limit_behind_feature);
+        cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_MAXSIZE, set_limit);
     else
         reply_ok(c); /* no limit ever existed, and older members do not know the command */
 }
@@ -235,47 +235,22 @@ static void create(struct call *c, const struct keyspace_options *o)
     cluster_change(c, &command, o->limit.bytes != 0 ? limit_behind_create : behind_limit(o));
 }
 
-static void create_behind_feature(struct call *c, const struct cluster_result *result)
-{
-    struct keyspace_options o;
-    if (result->st < 0 && result->st != ST_EXISTS) { /* ST_EXISTS: the feature is already on */
-        cluster_reply_refusal(c, 0, result);
-        return;
-    }
-    CHECK(keyspace_options_parse(c, &o)); /* already validated */
-    create(c, &o);
-}
-
-/* A keyspace of MODE QUORUM, or with a home, may also need its own layer. Every build with either
- * feature supports layers too. So this step can't be refused after the first feature was
- * irreversibly switched on. */
-static void layers_behind_feature(struct call *c, const struct cluster_result *result)
-{
-    if (result->st < 0 && result->st != ST_EXISTS)
-        cluster_reply_refusal(c, 0, result);
-    else
-        switch_on(c, WIRE_FEATURE_LAYERS, create_behind_feature);
-}
-
 static bool needs_layer(const struct cluster_view *view, const struct keyspace_options *o)
 {
     const struct ring_layer *first = ring_map_layer(cluster_state_map(view->state), 0);
     return o->quorum || (o->replicas != 0 && o->replicas != first->replicas);
 }
 
-static void create_in_cluster(struct call *c, const struct cluster_view *view,
-                              const struct keyspace_options *o)
+/* The features that must be on before the command's first change, as a bitmask. */
+static uint64_t features_needed(const struct call *c, const struct keyspace_options *o)
 {
-    uint64_t features = cluster_state_features(view->state);
-    bool layers = needs_layer(view, o) && !(features >> WIRE_FEATURE_LAYERS & 1);
-    if (o->quorum && !(features >> WIRE_FEATURE_QUORUM & 1))
-        switch_on(c, WIRE_FEATURE_QUORUM, layers_behind_feature);
-    else if (o->one && !(features >> WIRE_FEATURE_HOMES & 1))
-        switch_on(c, WIRE_FEATURE_HOMES, layers ? layers_behind_feature : create_behind_feature);
-    else if (layers)
-        switch_on(c, WIRE_FEATURE_LAYERS, create_behind_feature);
-    else
-        create(c, o);
+    uint64_t features = (uint64_t)o->siblings << WIRE_FEATURE_SIBLINGS |
+                        (uint64_t)(o->number != 0) << WIRE_FEATURE_NUMBERS;
+    if (c->command->does == DO_keyspace_alter)
+        return features;
+    return features | (uint64_t)o->one << WIRE_FEATURE_HOMES |
+           (uint64_t)o->quorum << WIRE_FEATURE_QUORUM |
+           (uint64_t)needs_layer(c->shard->view, o) << WIRE_FEATURE_LAYERS;
 }
 
 static void rehome_in_cluster(struct call *c, const struct cluster_view *view,
@@ -394,44 +369,13 @@ static void drop_in_cluster(struct call *c, const struct cluster_view *view)
     cluster_change(c, &command, NULL);
 }
 
-static void create_or_alter(struct call *c, const struct cluster_view *view,
-                            const struct keyspace_options *o)
+static void create_or_alter(struct call *c)
 {
+    const struct keyspace_options o = options_of(c);
     if (c->command->does == DO_keyspace_alter)
-        alter_in_cluster(c, view, o);
+        alter_in_cluster(c, c->shard->view, &o);
     else
-        create_in_cluster(c, view, o);
-}
-
-static void change_behind_numbers(struct call *c, const struct cluster_result *result)
-{
-    struct keyspace_options o;
-    if (result->st < 0 && result->st != ST_EXISTS) {
-        cluster_reply_refusal(c, 0, result);
-        return;
-    }
-    CHECK(keyspace_options_parse(c, &o)); /* already validated */
-    create_or_alter(c, c->shard->view, &o);
-}
-
-static void change_with_numbers(struct call *c, const struct cluster_view *view,
-                                const struct keyspace_options *o)
-{
-    if (o->number != 0 && !(cluster_state_features(view->state) >> WIRE_FEATURE_NUMBERS & 1))
-        switch_on(c, WIRE_FEATURE_NUMBERS, change_behind_numbers);
-    else
-        create_or_alter(c, view, o);
-}
-
-static void change_behind_siblings(struct call *c, const struct cluster_result *result)
-{
-    struct keyspace_options o;
-    if (result->st < 0 && result->st != ST_EXISTS) {
-        cluster_reply_refusal(c, 0, result);
-        return;
-    }
-    CHECK(keyspace_options_parse(c, &o)); /* already validated */
-    change_with_numbers(c, c->shard->view, &o);
+        create(c, &o);
 }
 
 static bool try_on_copy(struct cluster_state *copy, const struct cluster_command *command,
@@ -477,12 +421,7 @@ static bool may_create(struct call *c, const struct cluster_view *view,
         (o->quorum && !cluster_quorum_allowed(c)))
         return false;
     const struct cluster_command command = create_command(c, o);
-    uint64_t features = (uint64_t)o->siblings << WIRE_FEATURE_SIBLINGS |
-                        (uint64_t)(o->number != 0) << WIRE_FEATURE_NUMBERS |
-                        (uint64_t)o->one << WIRE_FEATURE_HOMES |
-                        (uint64_t)o->quorum << WIRE_FEATURE_QUORUM |
-                        (uint64_t)needs_layer(view, o) << WIRE_FEATURE_LAYERS;
-    return is_worth_features(c, view, features, &command);
+    return is_worth_features(c, view, features_needed(c, o), &command);
 }
 
 /* The checks that run before any feature is switched on. */
@@ -522,10 +461,7 @@ void keyspace_cluster_change(struct call *c)
         return;
     if (c->command->does == DO_keyspace_drop)
         drop_in_cluster(c, view);
-    else if (!keyspace_options_take(c, &o) || !may_begin(c, view, &o))
-        return;
-    else if (o.siblings && !(cluster_state_features(view->state) >> WIRE_FEATURE_SIBLINGS & 1))
-        switch_on(c, WIRE_FEATURE_SIBLINGS, change_behind_siblings); /* the newest feature first */
-    else
-        change_with_numbers(c, view, &o);
+    else if (keyspace_options_take(c, &o) && may_begin(c, view, &o))
+        cluster_switch_on(c, features_needed(c, &o) & ~cluster_state_features(view->state),
+                          create_or_alter);
 }

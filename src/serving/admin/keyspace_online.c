@@ -70,34 +70,21 @@ static bool may_spread(struct call *c, const struct cluster_keyspace *k)
     return false;
 }
 
-static void begin(struct call *c, const struct cluster_keyspace *k)
+static void begin(struct call *c)
 {
+    const struct cluster_keyspace *k = keyspace_find(c, c->shard->view);
+    if (k == NULL)
+        return;
     const struct cluster_command command = {.code = CLUSTER_RESHARD_BEGIN,
                                             .reshard_begin = {k->id, k->epoch}};
     cluster_change(c, &command, NULL);
 }
 
-static void begin_behind_feature(struct call *c, const struct cluster_result *result)
-{
-    if (result->st < 0 && result->st != ST_EXISTS) {
-        cluster_reply_refusal(c, 0, result);
-        return;
-    }
-    const struct cluster_keyspace *k = keyspace_find(c, c->shard->view);
-    if (k != NULL)
-        begin(c, k);
-}
-
 void keyspace_online_begin(struct call *c, const struct cluster_keyspace *k)
 {
-    const struct cluster_state *s = c->shard->view->state;
-    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_RESHARD}};
-    if (!may_spread(c, k))
-        return;
-    if (cluster_state_features(s) >> WIRE_FEATURE_RESHARD & 1)
-        begin(c, k);
-    else
-        cluster_change_judged(c, &on, begin_behind_feature);
+    uint64_t off = ~cluster_state_features(c->shard->view->state);
+    if (may_spread(c, k))
+        cluster_switch_on(c, off & (UINT64_C(1) << WIRE_FEATURE_RESHARD), begin);
 }
 
 void keyspace_online_cancel(struct call *c, const struct cluster_keyspace *k)
