@@ -236,10 +236,8 @@ void dispatch_call(struct call *c)
         run_handler(c);
 }
 
-/* A command that may end later keeps its call on the heap. false: it does. handler NULL: its own.
- */
-static bool run_pending(struct session *s, const struct call *c, uint64_t output_start,
-                        void (*handler)(struct call *c))
+static inline struct call_pending *pending_begin(struct session *s, const struct call *c,
+                                                 uint64_t output_start)
 {
     struct call_pending *p = mem_zalloc(sizeof(*p));
     p->call = *c;
@@ -247,6 +245,15 @@ static bool run_pending(struct session *s, const struct call *c, uint64_t output
     p->session = s;
     p->output_start = output_start;
     s->pending = p;
+    return p;
+}
+
+/* A command that may end later keeps its call on the heap. false: it does. handler NULL: its own.
+ */
+static bool run_pending(struct session *s, const struct call *c, uint64_t output_start,
+                        void (*handler)(struct call *c))
+{
+    struct call_pending *p = pending_begin(s, c, output_start);
     handler != NULL ? handler(&p->call) : dispatch_call(&p->call);
     if (p->call.suspended) {
         session_park(s, WAIT_PENDING);
@@ -276,13 +283,8 @@ static void count_keys(struct call *c)
 
 bool dispatch_before(struct session *s, const struct call *c, void (*first)(struct call *c))
 {
-    struct call_pending *p = mem_zalloc(sizeof(*p));
-    p->call = *c;
-    p->call.pending = p;
-    p->session = s;
+    struct call_pending *p = pending_begin(s, c, s->reply.written);
     p->again = true;
-    p->output_start = s->reply.written;
-    s->pending = p;
     p->call.status = 0;
     first(&p->call);
     if (p->call.suspended) {

@@ -1,6 +1,7 @@
 /* Asynchronous commands; see pending.c. */
 #pragma once
 
+#include "base/mem.h"
 #include "command/blocking/blocking.h"
 #include "command/session_state.h"
 
@@ -18,6 +19,17 @@ struct call_pending {
 };
 void pending_cancel(struct session *s);
 void pending_free(struct call_pending *p);
+
+/* For a c->state of `head_bytes` and a flexible array, whose capacity is its field *cap: makes the
+ * array hold `bytes`. Returns c->state, which may have moved. */
+static inline void *call_state_reserve(struct call *c, size_t head_bytes, size_t *cap, size_t bytes)
+{
+    if (bytes > *cap) {
+        *cap = 2 * bytes;
+        c->state = mem_realloc(c->state, head_bytes + *cap);
+    }
+    return c->state;
+}
 
 /* Scans the current database over all shards, in key order. Each shard's rows are a consistent
  * snapshot, unless they exceed its part of the longest reply (scan/scatter.h). Only for CMD_ASYNC

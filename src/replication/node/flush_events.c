@@ -2,6 +2,7 @@
 
 #include "base/codec.h"
 #include "base/mem.h"
+#include "node/spin.h"
 
 #define TAG 255
 
@@ -16,12 +17,6 @@ struct flush_events *flush_events_create(void)
     return mem_zalloc(sizeof(struct flush_events));
 }
 
-static void lock(struct flush_events *e)
-{
-    while (__atomic_test_and_set(&e->locked, __ATOMIC_ACQUIRE))
-        continue;
-}
-
 static int compare(const struct flush_event *a, const struct flush_event *b)
 {
     return a->at_ms == b->at_ms ? strcmp(a->text, b->text) : a->at_ms > b->at_ms ? 1 : -1;
@@ -33,7 +28,7 @@ void flush_events_add(struct flush_events *e, uint64_t at_ms, struct slice text)
     unsigned i = 0;
     memcpy(event.text, text.data,
            text.len < sizeof(event.text) ? text.len : sizeof(event.text) - 1);
-    lock(e);
+    spin_lock(&e->locked);
     while (i < e->count && compare(&e->list[i], &event) > 0)
         i++;
     if (i == e->count || compare(&e->list[i], &event) != 0) {
@@ -41,15 +36,15 @@ void flush_events_add(struct flush_events *e, uint64_t at_ms, struct slice text)
         e->list[i] = event;
         e->count += e->count < FLUSH_EVENTS_MAX;
     }
-    __atomic_clear(&e->locked, __ATOMIC_RELEASE);
+    spin_unlock(&e->locked);
 }
 
 unsigned flush_events_list(struct flush_events *e, struct flush_event ret_list[FLUSH_EVENTS_MAX])
 {
-    lock(e);
+    spin_lock(&e->locked);
     unsigned count = e->count;
     memcpy(ret_list, e->list, count * sizeof(*ret_list));
-    __atomic_clear(&e->locked, __ATOMIC_RELEASE);
+    spin_unlock(&e->locked);
     return count;
 }
 

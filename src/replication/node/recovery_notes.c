@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "node/spin.h"
 
 #define FORMAT     4
 #define HEAD_BYTES 3
@@ -83,19 +84,13 @@ void recovery_notes_free(struct recovery_notes *r)
     free(r);
 }
 
-static void lock(struct recovery_notes *r)
-{
-    while (__atomic_test_and_set(&r->locked, __ATOMIC_ACQUIRE))
-        continue;
-}
-
 void recovery_notes_decode(struct recovery_notes *r, uint64_t from, uint64_t now_us,
                            struct slice report)
 {
     if (report.len % NOTE_BYTES != HEAD_BYTES || report.data[0] != FORMAT)
         return;
     unsigned shard = bytes_get_u16(report.data + 1), kept = 0;
-    lock(r);
+    spin_lock(&r->locked);
     if (r->heard == NULL)
         r->heard = mem_alloc(RECOVERY_NOTES_MAX * sizeof(*r->heard));
     for (const struct heard *h = r->heard; h < r->heard + r->count; h++)
@@ -109,16 +104,16 @@ void recovery_notes_decode(struct recovery_notes *r, uint64_t from, uint64_t now
             r->heard[kept++] = (struct heard){from, shard, now_us + RECOVERY_VALID_US, f.note};
     }
     r->count = kept;
-    __atomic_clear(&r->locked, __ATOMIC_RELEASE);
+    spin_unlock(&r->locked);
 }
 
 struct recovery_list recovery_notes_list(struct recovery_notes *r, uint64_t now_us)
 {
     struct recovery_list list = {0};
-    lock(r);
+    spin_lock(&r->locked);
     for (unsigned i = 0; i < r->count; i++)
         if (now_us < r->heard[i].until_us)
             recovery_list_add(&list, &r->heard[i].note);
-    __atomic_clear(&r->locked, __ATOMIC_RELEASE);
+    spin_unlock(&r->locked);
     return list;
 }

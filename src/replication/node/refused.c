@@ -2,6 +2,7 @@
 
 #include "base/codec.h"
 #include "base/mem.h"
+#include "node/spin.h"
 
 struct slot {
     bool locked; /* a spin lock, held only to copy the request */
@@ -35,22 +36,11 @@ const char *refused_remedy(enum refused_limit limit)
     return limits[limit].remedy;
 }
 
-static void slot_lock(struct slot *slot)
-{
-    while (__atomic_test_and_set(&slot->locked, __ATOMIC_ACQUIRE))
-        continue;
-}
-
-static void slot_unlock(struct slot *slot)
-{
-    __atomic_clear(&slot->locked, __ATOMIC_RELEASE);
-}
-
 static struct refused_request slot_read(struct slot *slot)
 {
-    slot_lock(slot);
+    spin_lock(&slot->locked);
     struct refused_request request = slot->request;
-    slot_unlock(slot);
+    spin_unlock(&slot->locked);
     return request;
 }
 
@@ -79,10 +69,10 @@ void refused_add(struct refused *r, enum refused_limit limit, uint64_t now_us, s
 {
     struct slot *slot = &r->own[limit];
     struct refused_request request = request_make((int64_t)now_us, command, details);
-    slot_lock(slot);
+    spin_lock(&slot->locked);
     request.count = slot->request.count + 1;
     slot->request = request;
-    slot_unlock(slot);
+    spin_unlock(&slot->locked);
 }
 
 uint64_t refused_count(struct refused *r, enum refused_limit limit)
@@ -130,9 +120,9 @@ void refused_decode(struct refused *r, uint64_t from, uint64_t now_us, struct sl
             request_make((int64_t)now_us - (int64_t)age_us, command, details);
         request.node = from;
         request.count = count;
-        slot_lock(slot);
+        spin_lock(&slot->locked);
         if (slot->request.node == from || !is_after(&slot->request, request.at_us))
             slot->request = request;
-        slot_unlock(slot);
+        spin_unlock(&slot->locked);
     }
 }

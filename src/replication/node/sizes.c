@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/reader.h"
+#include "node/spin.h"
 
 #define FORMAT    9
 #define ROW_BYTES 34
@@ -56,14 +57,13 @@ static void set(uint64_t *at, uint64_t value) /* NOLINT(readability-non-const-pa
 
 static struct space *lock(struct node *node, unsigned db)
 {
-    while (__atomic_test_and_set(&node->sizes->locked, __ATOMIC_ACQUIRE))
-        continue;
+    spin_lock(&node->sizes->locked);
     return &node->sizes->spaces[db];
 }
 
 static void unlock(struct node *node)
 {
-    __atomic_clear(&node->sizes->locked, __ATOMIC_RELEASE);
+    spin_unlock(&node->sizes->locked);
 }
 
 struct sizes *sizes_create(void)

@@ -566,13 +566,7 @@ static struct slot_keys *slot_keys_of(struct call *c)
 static struct slot_keys *slot_keys_reserve(struct call *c, size_t bytes)
 {
     struct slot_keys *k = slot_keys_of(c);
-    if (k->len + bytes <= k->cap)
-        return k;
-    size_t cap = 2 * (k->len + bytes);
-    k = mem_realloc(k, sizeof(*k) + cap);
-    k->cap = cap;
-    c->state = k;
-    return k;
+    return call_state_reserve(c, sizeof(*k), &k->cap, k->len + bytes);
 }
 
 static void slot_keys_add(struct call *c, struct slice key)

@@ -114,13 +114,7 @@ static struct gather *gather_begin(struct call *c)
 static struct gather *gather_reserve(struct call *c, size_t bytes)
 {
     struct gather *g = gather_of(c);
-    if (g->len + bytes <= g->cap)
-        return g;
-    size_t cap = 2 * (g->len + bytes);
-    g = mem_realloc(g, sizeof(*g) + cap);
-    g->cap = cap;
-    c->state = g;
-    return g;
+    return call_state_reserve(c, sizeof(*g), &g->cap, g->len + bytes);
 }
 
 static void gather_text(struct call *c, struct slice text)

@@ -397,6 +397,21 @@ int cluster_do_number_alter(struct cluster_state *s, const struct cluster_number
     return 0;
 }
 
+/* Finds a strong keyspace, for an option that also switches WIRE_FEATURE_TYPES on. */
+static int find_for_types(struct cluster_state *s, uint32_t id, uint64_t epoch,
+                          struct cluster_result *result, struct cluster_keyspace **ret_keyspace)
+{
+    int st = cluster_find_keyspace(s, id, epoch, result, ret_keyspace);
+    if (st == 0)
+        st = cluster_feature_check(s, WIRE_FEATURE_TYPES, result);
+    if (st != 0)
+        return st;
+    const struct cluster_keyspace *k = *ret_keyspace;
+    if (cluster_state_is_quorum(s, k->layer))
+        return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
+    return 0;
+}
+
 int cluster_do_history(struct cluster_state *s, const struct cluster_history *c,
                        struct cluster_result *result)
 {
@@ -406,13 +421,9 @@ int cluster_do_history(struct cluster_state *s, const struct cluster_history *c,
     if (c->seconds > CLUSTER_HISTORY_SECONDS_MAX)
         return cluster_refuse(result, ST_RANGE, "HISTORY is %u seconds at most",
                               CLUSTER_HISTORY_SECONDS_MAX);
-    int st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
-    if (st == 0)
-        st = cluster_feature_check(s, WIRE_FEATURE_TYPES, result);
+    int st = find_for_types(s, c->keyspace, c->epoch, result, &k);
     if (st != 0)
         return st;
-    if (cluster_state_is_quorum(s, k->layer))
-        return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
     if (k->inherited)
         return cluster_refuse(result, ST_AGAIN, CLUSTER_INHERITED_TEXT, k->name);
     if (c->seconds != 0 && size_limit_evicts(k->limit))
@@ -439,13 +450,9 @@ int cluster_do_maxsize(struct cluster_state *s, const struct cluster_maxsize *c,
         return cluster_refuse(result, ST_VERSION, "feature %u is not on", WIRE_FEATURE_MAXSIZE);
     if (!size_limit_valid(limit))
         return cluster_refuse(result, ST_RANGE, "MAXSIZE or POLICY is out of range");
-    int st = cluster_find_keyspace(s, c->keyspace, c->epoch, result, &k);
-    if (st == 0)
-        st = cluster_feature_check(s, WIRE_FEATURE_TYPES, result);
+    int st = find_for_types(s, c->keyspace, c->epoch, result, &k);
     if (st != 0)
         return st;
-    if (cluster_state_is_quorum(s, k->layer))
-        return cluster_refuse(result, ST_DENIED, "keyspace %s is not strong", k->name);
     if (size_limit_evicts(limit) && k->history != 0)
         return cluster_refuse(result, ST_DENIED, SIZE_LIMIT_HISTORY_TEXT);
     cluster_begin(s);

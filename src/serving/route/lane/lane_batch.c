@@ -13,6 +13,7 @@
 #include "machine/machine_history.h"
 #include "machine/machine_writes.h"
 #include "machine/requests.h"
+#include "route/item_script.h"
 #include "route/lane/lane_keys.h"
 #include "route/reach.h"
 #include "route/txn/txn.h"
@@ -277,23 +278,9 @@ static void run_script(struct run *run, const struct machine_item *item)
 {
     struct lane_batch *b = run->batch;
     struct caller caller;
-    struct call call = {
-        .command = item->command,
-        .argv = item->argv,
-        .argc = item->argc,
-        .db = item->db,
-        .now_ms = b->now_ms,
-        .node = b->front->node,
-        .shard = b->front->shard,
-        .front = b->front,
-        .reply = &b->front->reach->machine->reply,
-        .notices = run->rows.place.notices,
-        .caller = lane_request_caller(b->front, run->request, &caller),
-    };
-    run->rows.outer = &call;
-    run->rows.seed = prng_u64(run->rows.place.random);
-    eval_on_rows(&call, &run->rows, &b->notices);
-    run->rows.outer = NULL;
+    item_script_run(b->front, b->front->reach->machine, item,
+                    lane_request_caller(b->front, run->request, &caller), b->now_ms, &run->rows,
+                    &b->notices);
 }
 
 /* Runs one command and appends its reply to `result`. */

@@ -17,6 +17,7 @@
 #include "command/front_state.h"
 #include "machine/machine_item.h"
 #include "node/shares.h"
+#include "route/item_script.h"
 #include "route/reach.h"
 #include "route/txn/txn_hints.h"
 #include "types/nodes.h"
@@ -449,24 +450,7 @@ static void run_script(struct run *run, const struct machine_item *item,
                        const struct caller *caller)
 {
     struct txn_overlay *o = run->overlay;
-    struct machine *m = o->machine;
-    struct call call = {
-        .command = item->command,
-        .argv = item->argv,
-        .argc = item->argc,
-        .db = item->db,
-        .now_ms = run->now_ms,
-        .node = m->shard->node,
-        .shard = m->shard,
-        .front = o->front,
-        .reply = &m->reply,
-        .notices = run->rows.place.notices,
-        .caller = caller,
-    };
-    run->rows.outer = &call;
-    run->rows.seed = prng_u64(run->rows.place.random);
-    eval_on_rows(&call, &run->rows, &o->notices);
-    run->rows.outer = NULL;
+    item_script_run(o->front, o->machine, item, caller, run->now_ms, &run->rows, &o->notices);
 }
 
 /* The reply is in the machine. */
