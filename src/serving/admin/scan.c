@@ -311,10 +311,13 @@ static void drive(struct call *c)
     gather_of(c)->driving = false;
 }
 
-/* KEYS starts at the first key. */
+/* KEYS starts at the first key. Frees what was gathered, so the block may move. */
 static void begin_pass(struct call *c, enum pass pass)
 {
-    struct gather *g = gather_of(c);
+    struct gather *g = mem_dup(c->state, sizeof(*g));
+    free(c->state);
+    c->state = g;
+    g->cap = g->key_len = 0;
     g->pass = pass;
     g->unmerged = c->front->clustered ? !has_home(c) : pass == PASS_MEASURE;
     g->has_key = false;
