@@ -12,7 +12,7 @@
  *
  * `keyspace` is the latest incarnation that this replica has confirmed to others. So a confirmed
  * flush is not forgotten, even if this node's map is older after a power cut. */
-#include "base/bytes.h"
+#include "base/reader.h"
 #include "base/status.h"
 #include "replica/replica_private.h"
 
@@ -25,7 +25,6 @@
 #define STATE_MOVED      16
 #define STATE_FOLLOWS    32
 #define OWNER_BYTES      (8 + 4 + 1)
-#define MOVED_BYTES      (4 + 4)
 
 void replica_state_keep(struct replica *r)
 {
@@ -66,90 +65,101 @@ void replica_state_keep(struct replica *r)
     r->ops->keep(r->ctx, buffer_slice(out));
 }
 
-/* The fields after the member list. */
-struct state_tail {
-    uint32_t space, moved, to;
-    struct slice dots;
+struct saved {
+    uint8_t flags;
+    uint64_t id, actor, lost_to, agreed, purge, promised, epoch, home;
+    uint32_t life, space, moved, to;
+    struct slice owners, dots;
 };
 
-static int tail_read(struct slice state, struct state_tail *ret_tail)
+static int saved_decode(struct slice state, struct saved *ret_saved)
 {
-    struct state_tail tail = {0};
+    struct reader in = {.left = state};
+    struct saved s = {0};
     if (state.len < STATE_HEAD_BYTES)
         return ST_PROTOCOL;
-    const uint8_t *p = state.data;
-    if (p[0] != STATE_FORMAT)
+    if (reader_u8(&in) != STATE_FORMAT)
         return ST_VERSION;
-    size_t space_at = STATE_HEAD_BYTES + (size_t)p[70] * OWNER_BYTES;
-    size_t moved_at = space_at + (p[1] & STATE_SPACE ? 4 : 0);
-    size_t dots_at = moved_at + (p[1] & STATE_MOVED ? MOVED_BYTES : 0);
-    if (state.len < dots_at)
-        return ST_PROTOCOL;
-    if (p[1] & STATE_SPACE)
-        tail.space = bytes_get_u32(p + space_at);
-    if (p[1] & STATE_MOVED) {
-        tail.moved = bytes_get_u32(p + moved_at);
-        tail.to = bytes_get_u32(p + moved_at + 4);
+    s.flags = reader_u8(&in);
+    s.id = reader_u64(&in);
+    s.actor = reader_u64(&in);
+    s.life = reader_u32(&in);
+    s.lost_to = reader_u64(&in);
+    s.agreed = reader_u64(&in);
+    s.purge = reader_u64(&in);
+    s.promised = reader_u64(&in);
+    s.epoch = reader_u64(&in);
+    s.home = reader_u64(&in);
+    s.owners = reader_take(&in, (size_t)reader_u8(&in) * OWNER_BYTES);
+    if (s.flags & STATE_SPACE)
+        s.space = reader_u32(&in);
+    if (s.flags & STATE_MOVED) {
+        s.moved = reader_u32(&in);
+        s.to = reader_u32(&in);
     }
-    tail.dots = slice_make(p + dots_at, state.len - dots_at);
-    *ret_tail = tail;
+    if (in.failed)
+        return ST_PROTOCOL;
+    s.dots = in.left;
+    *ret_saved = s;
     return 0;
 }
 
 int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home)
 {
-    struct state_tail tail;
-    int st = tail_read(state, &tail);
+    struct saved s;
+    int st = saved_decode(state, &s);
     if (st != 0)
         return st;
-    const uint8_t *p = state.data;
-    r->doubtful = p[1] & STATE_DOUBTFUL;
-    r->fresh = p[1] & STATE_FRESH;
-    r->recall.needed = p[1] & STATE_RECALLS;
-    if (bytes_get_u64(p + 2) != r->id)
+    r->doubtful = s.flags & STATE_DOUBTFUL;
+    r->fresh = s.flags & STATE_FRESH;
+    r->recall.needed = s.flags & STATE_RECALLS;
+    if (s.id != r->id)
         return ST_PROTOCOL;
-    r->actor = bytes_get_u64(p + 10);
-    r->life = bytes_get_u32(p + 18);
-    r->lost_to = bytes_get_u64(p + 22);
-    r->agreed = bytes_get_u64(p + 30);
-    r->purge = bytes_get_u64(p + 38);
-    r->promised = bytes_get_u64(p + 46);
-    uint64_t epoch = bytes_get_u64(p + 54);
-    r->behind = epoch > r->epoch;
-    r->epoch = r->behind ? epoch : r->epoch;
-    *ret_home = bytes_get_u64(p + 62);
-    for (size_t n = p[70], at = STATE_HEAD_BYTES; n-- > 0; at += OWNER_BYTES) {
-        int i = replica_owner_of(r, bytes_get_u64(p + at));
+    r->actor = s.actor;
+    r->life = s.life;
+    r->lost_to = s.lost_to;
+    r->agreed = s.agreed;
+    r->purge = s.purge;
+    r->promised = s.promised;
+    r->behind = s.epoch > r->epoch;
+    r->epoch = r->behind ? s.epoch : r->epoch;
+    *ret_home = s.home;
+    for (struct reader in = {.left = s.owners}; in.left.len > 0;) {
+        int i = replica_owner_of(r, reader_u64(&in));
+        uint32_t life = reader_u32(&in);
+        uint8_t caught = reader_u8(&in);
         if (i < 0)
             continue;
-        r->owner[i].life = bytes_get_u32(p + at + 8);
-        r->owner[i].caught = p[at + 12];
+        r->owner[i].life = life;
+        r->owner[i].caught = caught;
     }
-    r->space = tail.space;
-    r->unaware = p[1] & STATE_SPACE;
-    r->flushed.moved = tail.moved;
-    r->flushed.to = tail.to;
-    return dots_decode(tail.dots, &r->seen);
+    r->space = s.space;
+    r->unaware = s.flags & STATE_SPACE;
+    r->flushed.moved = s.moved;
+    r->flushed.to = s.to;
+    return dots_decode(s.dots, &r->seen);
 }
 
 int replica_state_look(struct slice state, struct replica_kept *ret_kept)
 {
-    struct state_tail tail;
+    struct saved s;
     struct dots seen = {0};
-    int st = tail_read(state, &tail);
+    int st = saved_decode(state, &s);
     if (st == 0)
-        st = dots_decode(tail.dots, &seen);
+        st = dots_decode(s.dots, &seen);
     if (st != 0)
         return st;
-    *ret_kept = (struct replica_kept){
-        .id = replica_state_id(state), .follows = state.data[1] & STATE_FOLLOWS, .seen = seen};
+    *ret_kept = (struct replica_kept){.id = s.id, .follows = s.flags & STATE_FOLLOWS, .seen = seen};
     return 0;
 }
 
 uint64_t replica_state_id(struct slice state)
 {
-    bool sane = state.len >= STATE_HEAD_BYTES && state.data[0] == STATE_FORMAT;
-    return sane ? bytes_get_u64(state.data + 2) : 0;
+    struct reader in = {.left = state};
+    if (state.len < STATE_HEAD_BYTES || reader_u8(&in) != STATE_FORMAT)
+        return 0;
+    reader_u8(&in); /* the flags */
+    return reader_u64(&in);
 }
 
 void replica_keep(struct replica *r)

@@ -2,6 +2,7 @@
 
 #include "base/bytes.h"
 #include "base/logger.h"
+#include "base/reader.h"
 #include "cluster/state/cluster_private.h"
 #include "cluster/view/cluster_look.h"
 #include "group/group_copy.h"
@@ -86,22 +87,24 @@ static void note_unfit(const struct shard *s, unsigned place, uint64_t node, boo
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
 {
     const struct shard *s = c->shard;
+    struct reader in = {.left = body};
+    uint8_t what = reader_u8(&in);
+    unsigned place = reader_u16(&in);
+    uint64_t detail = reader_u64(&in);
     if (body.len != BODY_BYTES || s->node->damage == NULL || !cluster_view_clustered(s->view) ||
-        bytes_get_u16(body.data + 1) >= s->node->places)
+        place >= s->node->places)
         return;
-    unsigned place = bytes_get_u16(body.data + 1);
     struct node_heal *heal = &s->node->parts[place].heal;
-    if (body.data[0] == DAMAGED || body.data[0] == BEHIND)
-        note_unfit(s, place, from, body.data[0] == DAMAGED);
-    if (body.data[0] == DAMAGED &&
-        (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
+    if (what == DAMAGED || what == BEHIND)
+        note_unfit(s, place, from, what == DAMAGED);
+    if (what == DAMAGED && (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
-    } else if (body.data[0] == OUTDATED && owner_at(s, place, from) >= 0) {
-        note_unfit(s, place, bytes_get_u64(body.data + 3), true);
-    } else if (body.data[0] == SOUND) {
+    } else if (what == OUTDATED && owner_at(s, place, from) >= 0) {
+        note_unfit(s, place, detail, true);
+    } else if (what == SOUND) {
         DAMAGE_SET(heal->sound_node, from);
-        DAMAGE_SET(heal->sound_epoch, bytes_get_u64(body.data + 3));
+        DAMAGE_SET(heal->sound_epoch, detail);
         DAMAGE_SET(heal->sound_us, s->now_us);
     }
 }
