@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 
 #define BUCKETS ((size_t)1 << 18)
@@ -83,6 +84,7 @@ static void readers_make_room(struct tracked_keys *t, struct tracked_key *k,
                               const struct map64 *clients)
 {
     uint32_t kept = 0;
+    CHECK(t->readers >= k->count);
     for (uint32_t i = 0; i < k->count; i++)
         if (map64_get(clients, k->readers[i]) != NULL)
             k->readers[kept++] = k->readers[i];
@@ -116,6 +118,7 @@ bool tracked_keys_add(struct tracked_keys *t, uint64_t hash, struct slice name, 
 
 void tracked_keys_remove(struct tracked_keys *t, struct tracked_key *k, uint32_t at)
 {
+    CHECK(at < k->count);
     k->readers[at] = k->readers[--k->count];
     t->readers--;
     if (k->count > 0)
@@ -124,6 +127,7 @@ void tracked_keys_remove(struct tracked_keys *t, struct tracked_key *k, uint32_t
     while (*from != k)
         from = &(*from)->next;
     __atomic_store_n(from, k->next, __ATOMIC_RELAXED);
+    CHECK(t->bytes >= key_bytes(k));
     set_size(t, t->count - 1, t->bytes - key_bytes(k));
     list_remove(&k->link);
     key_free(k);

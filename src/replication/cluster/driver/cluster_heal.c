@@ -75,6 +75,7 @@ bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node)
 
 static void note_unfit(const struct shard *s, unsigned place, uint64_t node, bool damaged)
 {
+    CHECK(place < s->node->places);
     int at = owner_at(s, place, node);
     if (at < 0)
         return;
@@ -148,6 +149,8 @@ static void propose_leave(struct cluster_shard *cs, unsigned place, const struct
                  .partition = (uint16_t)slot_place_partition(place, partitions),
                  .epoch = row->epoch}};
     struct cluster_nodes *others = &c.move.to;
+    CHECK(cluster_view_quorum(view, place)); /* a Raft replica is repaired in place */
+    CHECK(row->stage == RING_SETTLED);
     for (unsigned i = 0; i < row->owners.count; i++) {
         uint64_t node = row->owners.list[i].node;
         if (node != view->self && cluster_look_live(view, node))
@@ -199,6 +202,7 @@ static void hand_over(struct cluster_shard *cs, struct group *g, const struct ri
     struct node_heal *heal = &s->node->parts[group_id(g)].heal;
     struct group_status status;
     bool any_whole = false;
+    CHECK(group_leads(g));
     if (cluster_lead_away(cs, g, &row->owners, 0))
         return;
     for (unsigned i = 0; i < row->owners.count; i++) {

@@ -101,6 +101,7 @@ void reshard_noted_visit(struct reshard_noted *n,
         gap |= verdict == VISIT_LATER;
         if (verdict == VISIT_LATER)
             continue;
+        CHECK(n->memory_bytes >= NAME_BYTES + name.len);
         n->memory_bytes -= NAME_BYTES + name.len;
         n->copied_bytes += NAME_BYTES + name.len;
         map_remove(n->round, name);

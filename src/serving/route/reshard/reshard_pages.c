@@ -95,6 +95,8 @@ static void request_write(const struct reshard_pages *p, const struct target *t,
 
 static void request_end(struct reshard_pages *p, struct target *t)
 {
+    CHECK(t->request != 0);
+    CHECK(p->left > 0);
     buffer_free(&t->sent);
     t->request = 0;
     p->left--;
@@ -109,6 +111,7 @@ static void on_answered(void *owner)
 
 static void requests_send(struct reshard_pages *p)
 {
+    CHECK(p->route == NULL); /* one set of requests is in flight at a time */
     p->route = route_create(p->owner->front);
     p->answered = false;
     p->resend_us = front_now_us(p->owner->front) + RESEND_US;
