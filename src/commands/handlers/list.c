@@ -4,6 +4,9 @@
 #include "handlers/elements.h"
 #include "types/type_list.h"
 
+enum end { LEFT, RIGHT };
+enum if_missing { SKIP, CREATE };
+
 static bool open_list(struct call *c, int i, struct open_key *ret_list)
 {
     return call_open(c, call_key(c, i), TYPE_LIST, ret_list);
@@ -27,8 +30,9 @@ static uint64_t magnitude(int64_t value)
 
 /* --- pushes and pops --- */
 
-static void push(struct call *c, bool right, bool creates)
+static void push(struct call *c, enum end end, enum if_missing if_missing)
 {
+    bool right = end == RIGHT, creates = if_missing == CREATE;
     OPEN_KEY_AUTO struct open_key list = {0};
     if (!open_list(c, 1, &list))
         return;
@@ -40,26 +44,27 @@ static void push(struct call *c, bool right, bool creates)
 
 void cmd_lpush(struct call *c)
 {
-    push(c, false, true);
+    push(c, LEFT, CREATE);
 }
 
 void cmd_rpush(struct call *c)
 {
-    push(c, true, true);
+    push(c, RIGHT, CREATE);
 }
 
 void cmd_lpushx(struct call *c)
 {
-    push(c, false, false);
+    push(c, LEFT, SKIP);
 }
 
 void cmd_rpushx(struct call *c)
 {
-    push(c, true, false);
+    push(c, RIGHT, SKIP);
 }
 
-static void pop(struct call *c, bool right)
+static void pop(struct call *c, enum end end)
 {
+    bool right = end == RIGHT;
     OPEN_KEY_AUTO struct open_key list = {0};
     bool counted = c->argc == 3;
     uint64_t count = 1;
@@ -80,12 +85,12 @@ static void pop(struct call *c, bool right)
 
 void cmd_lpop(struct call *c)
 {
-    pop(c, false);
+    pop(c, LEFT);
 }
 
 void cmd_rpop(struct call *c)
 {
-    pop(c, true);
+    pop(c, RIGHT);
 }
 
 void cmd_blpop(struct call *c)
@@ -110,8 +115,9 @@ void cmd_blmpop(struct call *c)
 
 /* --- moves --- */
 
-static void move(struct call *c, bool from_right, bool to_right)
+static void move(struct call *c, enum end from, enum end to)
 {
+    bool from_right = from == RIGHT, to_right = to == RIGHT;
     OPEN_KEY_AUTO struct open_key source = {0}, other = {0};
     bool rotates = slice_equal(call_arg(c, 1), call_arg(c, 2));
     struct open_key *target = rotates ? &source : &other;
@@ -143,7 +149,7 @@ void cmd_lmove(struct call *c)
     bool from_right, to_right;
     if (call_arg_either(c, 3, "left", "right", &from_right) &&
         call_arg_either(c, 4, "left", "right", &to_right))
-        move(c, from_right, to_right);
+        move(c, from_right ? RIGHT : LEFT, to_right ? RIGHT : LEFT);
 }
 
 void cmd_blmove(struct call *c)
@@ -153,12 +159,12 @@ void cmd_blmove(struct call *c)
 
 void cmd_rpoplpush(struct call *c)
 {
-    move(c, true, false);
+    move(c, RIGHT, LEFT);
 }
 
 void cmd_brpoplpush(struct call *c)
 {
-    move(c, true, false);
+    move(c, RIGHT, LEFT);
 }
 
 /* --- by position --- */
