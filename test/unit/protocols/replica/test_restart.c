@@ -384,6 +384,22 @@ static void test_recall_behind_a_hole_that_stays(void **state)
     hand_end(&h);
 }
 
+static void test_truncated_state_is_refused(void **state)
+{
+    struct hand h;
+    struct replica_kept kept;
+    hand_start(&h);
+    struct record record = made(&h, NULL, 2 << 20, DELETED, "v");
+    tell_write(&h, 2, &record, 0);
+    h.core->flushed.moved = 7; /* so the state has all optional fields */
+    assert_true(follows(&h));
+    for (size_t len = 1; len < h.state.len; len++) {
+        MEM_AUTO uint8_t *cut = mem_dup(h.state.data, len);
+        assert_int_equal(replica_state_look(slice_make(cut, len), &kept), ST_PROTOCOL);
+    }
+    hand_end(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -398,6 +414,7 @@ int main(void)
         cmocka_unit_test(test_copies_have_own_lives),
         cmocka_unit_test(test_nothing_takes_no_old_write),
         cmocka_unit_test(test_states_follow),
+        cmocka_unit_test(test_truncated_state_is_refused),
         cmocka_unit_test(test_start_recalls_what_was_forgotten),
         cmocka_unit_test(test_start_recalls_what_the_replay_forgot),
         cmocka_unit_test(test_recall_behind_a_hole_that_stays),

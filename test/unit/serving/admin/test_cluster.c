@@ -422,6 +422,73 @@ static void test_seen(void **state)
     assert_true(slice_equal(buffer_slice(&client->out), slice_str("+OK\r\n")));
 }
 
+/* In turn: the log answers, the view follows, and the timers fire. */
+static void take_step(unsigned step)
+{
+    if (step % 3 == 0 && fake_log.waiting != NULL)
+        fake_log_answer();
+    else if (step % 3 == 1)
+        fake_publish();
+    else if (step % 3 == 2)
+        fake_sleep(client, 500000);
+    fake_settle(client);
+}
+
+struct stepped {
+    const char *line, *reply;
+    unsigned proposals;
+};
+
+/* Disconnects after so many steps, in a new cluster. Returns whether the reply had come by then. */
+static bool disconnect_after(void **state, const struct stepped *command, unsigned steps)
+{
+    setup_three(state);
+    fake_features(wire_versions.features);
+    node->unlinked = fake_member(2); /* so REMOVE waits for the verdict of gossip */
+    fake_log.holds = fake_log.unseen = true;
+    ask(client, command->line);
+    for (unsigned i = 0; i < steps; i++)
+        take_step(i);
+    unsigned proposed = fake_log.proposed;
+    bool replied = client->out.len > 0;
+    if (replied) {
+        buffer_append_u8(&client->out, 0);
+        expect_begin((const char *)client->out.data, command->reply);
+        assert_int_equal(proposed, command->proposals);
+    }
+    fake_disconnect(client);
+    client = fake_connect(node, 0);
+    for (unsigned i = 0; i < 60; i++)
+        take_step(i);
+    assert_int_equal(fake_log.proposed, proposed);
+    assert_int_equal(client->out.len, 0);
+    fake_expect(client, "PING\r\n", "+PONG\r\n");
+    teardown_cluster(state);
+    return replied;
+}
+
+/* A command proposes nothing more once its client is gone. ASan checks that its work is freed. */
+static void test_client_gone_at_each_step(void **state)
+{
+    static const struct stepped commands[] = {
+        {"KEYSPACE CREATE k DB 20 PARTITIONS 1 REPLICAS 2 MAXSIZE 1gb ATOMIC yes", "+OK", 8},
+        {"KEYSPACE CREATE k MODE quorum", "+OK", 3},
+        {"CLUSTER SET election-timeout 2s", "+OK", 2},
+        {"ACL SETUSER app on nopass", "+OK", 2},
+        {"FUNCTION LOAD \"#!lua name=lib\\nredis.register_function('f', function() end)\"", "$3",
+         2},
+        {"JOIN 10.0.0.9:7411", "-ERR no node answers", 0},
+        {"CLUSTER REMOVE n3", "-", 0},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(commands); i++) {
+        unsigned steps = 0;
+        while (!disconnect_after(state, &commands[i], steps))
+            assert_true(++steps < 60);
+        if (steps == 0)
+            fail_msg("%s was not suspended", commands[i].line);
+    }
+}
+
 /* The client goes away while the log thinks, or before the view follows. */
 static void test_client_gone(void **state)
 {
@@ -565,6 +632,7 @@ int main(void)
         THREE(test_remove_who_is_cut_off),
         THREE(test_seen),
         THREE(test_client_gone),
+        cmocka_unit_test(test_client_gone_at_each_step),
         THREE(test_settings),
         THREE(test_feature_quorum),
         THREE(test_feature_told),
