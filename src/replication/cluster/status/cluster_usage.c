@@ -1,5 +1,6 @@
 #include "cluster/status/cluster_usage.h"
 
+#include "base/reader.h"
 #include "cluster/status/cluster_hints.h"
 #include "cluster/view/cluster_look.h"
 
@@ -47,13 +48,15 @@ struct slice cluster_usage_decode(struct slice bytes, struct node_load *load)
     unsigned count;
     bool valid = take_rows(&bytes, ROW_BYTES, &count, &row);
     for (unsigned i = 0; valid && i < count; i++, row += ROW_BYTES) {
-        struct node_usage u = {.estimated = row[1] != 0,
-                               .incarnation = bytes_get_u32(row + 2),
-                               .keys = bytes_get_u64(row + 6),
-                               .bytes = bytes_get_u64(row + 14)};
-        valid = row[0] < NODE_LOAD_SPACES && u.keys < NUMBER_MAX && u.bytes < NUMBER_MAX;
+        struct reader in = {.left = slice_make(row, ROW_BYTES)};
+        uint8_t db = reader_u8(&in);
+        struct node_usage u = {.estimated = reader_u8(&in) != 0};
+        u.incarnation = reader_u32(&in);
+        u.keys = reader_u64(&in);
+        u.bytes = reader_u64(&in);
+        valid = db < NODE_LOAD_SPACES && u.keys < NUMBER_MAX && u.bytes < NUMBER_MAX;
         if (valid)
-            all[row[0]] = u;
+            all[db] = u;
     }
     for (unsigned place = 0; valid && place < NODE_LOAD_SPACES; place++)
         cluster_usage_store(load, place, all[place]);
