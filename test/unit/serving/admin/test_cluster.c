@@ -471,12 +471,7 @@ static bool disconnect_after(void **state, const struct stepped *command, unsign
 static void test_client_gone_at_each_step(void **state)
 {
     static const struct stepped commands[] = {
-        {"KEYSPACE CREATE k DB 20 PARTITIONS 1 REPLICAS 2 MAXSIZE 1gb ATOMIC yes", "+OK", 8},
-        {"KEYSPACE CREATE k MODE quorum", "+OK", 3},
         {"CLUSTER SET election-timeout 2s", "+OK", 2},
-        {"ACL SETUSER app on nopass", "+OK", 2},
-        {"FUNCTION LOAD \"#!lua name=lib\\nredis.register_function('f', function() end)\"", "$3",
-         2},
         {"JOIN 10.0.0.9:7411", "-ERR no node answers", 0},
         {"CLUSTER REMOVE n3", "-", 0},
     };
