@@ -17,16 +17,6 @@ struct ring_map *ring_map_create(unsigned partitions)
     return map;
 }
 
-struct ring_map *ring_map_copy(const struct ring_map *map)
-{
-    struct ring_map *copy = mem_dup(map, sizeof(*map));
-    copy->members = mem_dup(map->members, map->member_count * sizeof(*map->members));
-    copy->removed = mem_dup(map->removed, map->removed_count * sizeof(*map->removed));
-    for (unsigned i = 0; i < map->layer_count; i++)
-        copy->rows[i] = mem_dup(map->rows[i], map->partitions * sizeof(*map->rows[i]));
-    return copy;
-}
-
 void ring_map_free(struct ring_map *map)
 {
     if (map == NULL)

@@ -85,7 +85,6 @@ struct ring_layer {
 struct ring_map;
 
 struct ring_map *ring_map_create(unsigned partitions); /* epoch 0, empty */
-struct ring_map *ring_map_copy(const struct ring_map *map);
 void ring_map_free(struct ring_map *map);
 
 uint64_t ring_map_epoch(const struct ring_map *map);

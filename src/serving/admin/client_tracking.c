@@ -80,17 +80,6 @@ static bool options_agree(struct call *c, const struct arguments *a)
     return true;
 }
 
-/* The name of a member whose build lacks tracking, or NULL. */
-static const char *older_member(const struct cluster_view *view)
-{
-    unsigned count;
-    const struct cluster_member *members = cluster_state_members(view->state, &count);
-    for (unsigned i = 0; i < count; i++)
-        if (!(members[i].features >> WIRE_FEATURE_TRACKING & 1))
-            return members[i].name;
-    return NULL;
-}
-
 static bool is_available(struct call *c, bool bcast)
 {
     if (node_loading(c->node))
@@ -100,10 +89,11 @@ static bool is_available(struct call *c, bool bcast)
                          "MULTI");
     if (!call_clustered(c))
         return true;
-    const char *older = older_member(c->shard->view);
+    const struct cluster_member *older =
+        cluster_state_member_without(c->shard->view->state, WIRE_FEATURE_TRACKING);
     if (older != NULL) {
         reply_error(c, "ERR node %s runs an older version without CLIENT TRACKING: upgrade it",
-                    older);
+                    older->name);
         return false;
     }
     unsigned place = front_key(c->front, c->db, slice_str("")).partition;

@@ -100,16 +100,10 @@ static bool due_take(struct slice *list, struct due *ret_due)
 
 /* --- spaces --- */
 
-static struct group *group_of(const struct field_expiry *x, unsigned place)
-{
-    struct groups *gs = x->shard->node->groups[x->shard->id];
-    return gs != NULL ? groups_find(gs, place) : NULL;
-}
-
 /* A number that changes with each leadership of this shard; 0: it does not lead the place. */
 static uint64_t term_of(const struct field_expiry *x, unsigned place)
 {
-    struct group *g = group_of(x, place);
+    struct group *g = groups_find_on(x->shard, place);
     struct group_status status;
     if (!sweep_leads(x->front, place))
         return 0;
@@ -131,7 +125,7 @@ static unsigned db_of(const struct field_expiry *x, const struct space *s)
 /* A group's time may differ from this node's clock. */
 static uint64_t now_ms_at(const struct field_expiry *x, unsigned place)
 {
-    const struct group *g = group_of(x, place);
+    const struct group *g = groups_find_on(x->shard, place);
     return g != NULL ? group_now_ms(g) : x->shard->now_ms;
 }
 
@@ -485,7 +479,7 @@ static void job_move(struct job *j)
         job_end(j);
     } else if (!due_take(&rest, &due)) {
         job_scan(j);
-    } else if (group_of(j->of, j->space->place) != NULL) {
+    } else if (groups_find_on(j->of->shard, j->space->place) != NULL) {
         purge_in_lane(j, db);
     } else if (purge_alone(j, db, due)) {
         j->rest = rest;

@@ -44,8 +44,6 @@ struct etcd {
     struct buffer name, bytes; /* scratch: the key and the value of an entry */
 };
 
-#define ETCD_AUTO __attribute__((cleanup(etcd_close)))
-
 /* If `c` is empty and inline, as for an absent key, it becomes a new store at revision 1. */
 void etcd_open(struct etcd *e, struct collection *c, uint64_t now_ms);
 void etcd_close(struct etcd *e);

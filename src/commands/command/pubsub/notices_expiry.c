@@ -22,12 +22,6 @@ static struct front *front_of(struct engine_expiry *x)
     return container_of(x, struct front, expiry);
 }
 
-static struct group *group_of(const struct front *f, uint16_t partition)
-{
-    struct groups *gs = f->node->groups[f->shard->id];
-    return gs != NULL ? groups_find(gs, partition) : NULL;
-}
-
 static bool was_first_owner(const struct front *f, uint16_t partition, uint64_t ms)
 {
     const struct groups *gs = f->node->groups[f->shard->id];
@@ -42,7 +36,7 @@ static void on_over(struct engine_expiry *x, const struct key *key, uint64_t exp
     struct front *f = front_of(x);
     if (f->tracks && put_stamp == 0)
         tracking_key_expired(f, key);
-    const struct group *g = group_of(f, key->partition);
+    const struct group *g = groups_find_on(f->shard, key->partition);
     uint64_t now_ms = g != NULL && put_stamp != 0 ? hlc_wall_ms(put_stamp) : f->shard->now_ms;
     if (expire_ms > now_ms || key->keyspace >= ROW_KEYSPACE_OWN_FIRST || node_loading(f->node))
         return;
@@ -56,7 +50,7 @@ static void on_over(struct engine_expiry *x, const struct key *key, uint64_t exp
 
 static bool on_late(struct engine_expiry *x, const struct key *key, uint64_t expire_ms)
 {
-    struct group *g = group_of(front_of(x), key->partition);
+    struct group *g = groups_find_on(front_of(x)->shard, key->partition);
     return g != NULL && key->keyspace < ROW_KEYSPACE_OWN_FIRST &&
            (group_time_comes(g, expire_ms) || front_of(x)->tracks); /* it may lead by then */
 }

@@ -44,7 +44,7 @@ struct pubsub_client {
     int64_t receivers;       /* the result for a parked PUBLISH, once known; else -1 */
 };
 
-/* Continues a command with thousands of names in the next turn. Must be the start of c->state. */
+/* Continues a command with thousands of names in the next turn. It is a part of c->state. */
 struct pubsub_rest {
     struct list_node link; /* pubsub->rests */
     struct call *call;

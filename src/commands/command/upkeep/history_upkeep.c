@@ -68,8 +68,7 @@ static bool clustered(const struct history_upkeep *x)
 
 static struct group *group_of(const struct history_upkeep *x, unsigned place)
 {
-    struct groups *gs = x->shard->node->groups[x->shard->id];
-    return gs != NULL && place != x->shard->node->partitions ? groups_find(gs, place) : NULL;
+    return place != x->shard->node->partitions ? groups_find_on(x->shard, place) : NULL;
 }
 
 static void tick_at(struct history_upkeep *x, uint64_t due_us)

@@ -100,16 +100,10 @@ static struct shard_metrics *metrics_of(const struct sweep *x)
 
 /* --- what is swept here --- */
 
-static struct group *group_of(const struct sweep *x, unsigned place)
-{
-    struct groups *gs = x->shard->node->groups[x->shard->id];
-    return gs != NULL ? groups_find(gs, place) : NULL;
-}
-
 static bool sweeps_place(const struct sweep *x, unsigned place)
 {
     const struct shard *s = x->shard;
-    const struct group *g = group_of(x, place);
+    const struct group *g = groups_find_on(x->shard, place);
     if (!cluster_view_clustered(s->view))
         return g == NULL && place < s->node->partitions && node_has_trees(s->node);
     return g != NULL && place != s->node->partitions && group_leads(g) &&
@@ -150,7 +144,7 @@ static bool sweeps_incarnation(const struct shard *s, struct group *g, uint32_t 
 static bool sweeps(const struct sweep *x, const struct sweep_object *o)
 {
     return sweeps_place(x, o->partition) &&
-           sweeps_incarnation(x->shard, group_of(x, o->partition), o->incarnation);
+           sweeps_incarnation(x->shard, groups_find_on(x->shard, o->partition), o->incarnation);
 }
 
 /* --- the queue --- */
@@ -257,7 +251,7 @@ static void job_step(struct job *j, enum sweep_kind kind, struct slice argument)
 {
     const struct sweep_step step = {.kind = kind, .object = j->object, .argument = argument};
     struct sweep *x = j->sweep;
-    struct group *g = group_of(x, j->object.partition);
+    struct group *g = groups_find_on(x->shard, j->object.partition);
     unsigned nodes = j->state == JOB_DELETES ? (unsigned)(argument.len / SWEEP_NUMBER_BYTES) : 0;
     x->tick_nodes += nodes;
     if (g != NULL) {
@@ -317,7 +311,7 @@ static bool job_owner(struct job *j, struct nodes_owner *ret_owner)
 static void job_mark(struct job *j)
 {
     const struct shard *s = j->sweep->shard;
-    const struct group *g = group_of(j->sweep, j->object.partition);
+    const struct group *g = groups_find_on(j->sweep->shard, j->object.partition);
     uint64_t now_ms = g != NULL ? group_now_ms(g) : s->now_ms;
     struct nodes_owner owner;
     struct record head;

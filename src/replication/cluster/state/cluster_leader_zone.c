@@ -5,19 +5,11 @@
 #include "cluster/state/cluster_setting.h"
 #include "wire/version.h"
 
-static const struct cluster_member *older_member(const struct cluster_state *s)
-{
-    unsigned count;
-    const struct cluster_member *members = cluster_state_members(s, &count);
-    for (unsigned i = 0; i < count; i++)
-        if (!(members[i].features >> WIRE_FEATURE_HOME_SCANS & 1))
-            return &members[i];
-    return NULL;
-}
-
 const char *cluster_leader_zone(const struct cluster_state *s)
 {
-    return older_member(s) == NULL ? cluster_setting_text(s, CLUSTER_SETTING_LEADER_ZONE) : "";
+    return cluster_state_member_without(s, WIRE_FEATURE_HOME_SCANS) == NULL
+               ? cluster_setting_text(s, CLUSTER_SETTING_LEADER_ZONE)
+               : "";
 }
 
 bool cluster_zone_can_lead(const struct cluster_state *s, struct slice zone)
@@ -34,7 +26,7 @@ bool cluster_zone_can_lead(const struct cluster_state *s, struct slice zone)
 bool cluster_leader_zone_step(const struct cluster_state *s, char text[CLUSTER_REASON_BYTES])
 {
     const char *zone = cluster_setting_text(s, CLUSTER_SETTING_LEADER_ZONE);
-    const struct cluster_member *older = older_member(s);
+    const struct cluster_member *older = cluster_state_member_without(s, WIRE_FEATURE_HOME_SCANS);
     if (zone[0] == '\0' || (older == NULL && cluster_zone_can_lead(s, slice_str(zone))))
         return false;
     if (older != NULL)

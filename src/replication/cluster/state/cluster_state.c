@@ -389,6 +389,15 @@ int cluster_do_set(struct cluster_state *s, const struct cluster_set *c,
     return 0;
 }
 
+const struct cluster_member *cluster_state_member_without(const struct cluster_state *s,
+                                                          unsigned feature)
+{
+    for (unsigned i = 0; i < s->member_count; i++)
+        if (!(s->members[i].features >> feature & 1))
+            return &s->members[i];
+    return NULL;
+}
+
 int cluster_feature_check(const struct cluster_state *s, unsigned feature,
                           struct cluster_result *result)
 {

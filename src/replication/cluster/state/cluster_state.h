@@ -114,6 +114,9 @@ const struct ring_map *cluster_state_map(const struct cluster_state *s); /* NULL
 const struct cluster_member *cluster_state_members(const struct cluster_state *s,
                                                    unsigned *ret_count);
 const struct cluster_member *cluster_state_member(const struct cluster_state *s, uint64_t id);
+/* The first member whose build lacks the feature, or NULL. */
+const struct cluster_member *cluster_state_member_without(const struct cluster_state *s,
+                                                          unsigned feature);
 /* Ascending by id. */
 const struct cluster_keyspace *cluster_state_keyspaces(const struct cluster_state *s,
                                                        unsigned *ret_count);

@@ -61,12 +61,6 @@ static struct still *find(struct reach *r, uint16_t place)
     return NULL;
 }
 
-static struct group *group_of(struct reach *r, uint16_t place)
-{
-    struct groups *gs = r->front->node->groups[r->front->shard->id];
-    return gs != NULL ? groups_find(gs, place) : NULL;
-}
-
 /* Returns NULL if this shard has no quorum replica of the place. */
 static struct quorum *quorum_of(const struct reach *r, uint16_t place)
 {
@@ -81,7 +75,7 @@ static void still_free(struct still *s)
     struct quorum *q = s->quorum ? quorum_of(r, s->place) : NULL;
     if (q != NULL)
         quorum_deafen(q, false);
-    group_release(group_of(r, s->place), &s->hold);
+    group_release(groups_find_on(r->front->shard, s->place), &s->hold);
     if (s->item != NULL)
         s->item->still = NULL;
     if (s->lapse.armed)
