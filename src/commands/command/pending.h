@@ -1,6 +1,7 @@
 /* Asynchronous commands; see pending.c. */
 #pragma once
 
+#include "base/mem.h"
 #include "command/blocking/blocking.h"
 #include "command/session_state.h"
 
@@ -14,10 +15,21 @@ struct call_pending {
     bool blocks;
     enum blocking_end unblocked;
     void (*cancel)(struct call *c);
-    void *impl; /* private to the code that suspended the call */
+    void *impl; /* the work that the call waits for; unlike call.state, it is not freed here */
 };
 void pending_cancel(struct session *s);
 void pending_free(struct call_pending *p);
+
+/* For a c->state of `head_bytes` and a flexible array, whose capacity is its field *cap: makes the
+ * array hold `bytes`. Returns c->state, which may have moved. */
+static inline void *call_state_reserve(struct call *c, size_t head_bytes, size_t *cap, size_t bytes)
+{
+    if (bytes > *cap) {
+        *cap = 2 * bytes;
+        c->state = mem_realloc(c->state, head_bytes + *cap);
+    }
+    return c->state;
+}
 
 /* Scans the current database over all shards, in key order. Each shard's rows are a consistent
  * snapshot, unless they exceed its part of the longest reply (scan/scatter.h). Only for CMD_ASYNC
@@ -58,3 +70,9 @@ void call_count(struct call *c, uint32_t keyspace, call_count_fn *then);
  * runs and the call is freed. */
 void call_suspend(struct call *c, void (*cancel)(struct call *c));
 void call_resume(struct call *c);
+
+/* Suspends the call for work that can't be stopped, and that frees itself when it ends. `holder` is
+ * the work's pointer to the call. It becomes NULL if the client disconnects. */
+void call_await(struct call **holder);
+/* Resumes that call, unless its client is gone or it has been suspended for other work since. */
+void call_await_end(struct call **holder);
