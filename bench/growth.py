@@ -27,9 +27,9 @@ from servers import WAIT_S, Failed, Programs, Torc, ask, wait_until
 
 sys.path.append(os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "test", "lib"))
 
-import recipes  # noqa: E402
-from resp import Conn, encode  # noqa: E402
-from scanner import Scanner  # noqa: E402
+import recipes
+from resp import Conn, encode
+from scanner import Scanner
 
 FACTOR = 10
 KEYS = ELEMENTS = 10_000
