@@ -291,12 +291,6 @@ struct group *groups_doomed(struct groups *gs, uint32_t id)
     return NULL;
 }
 
-struct group *groups_find_on(const struct shard *s, uint32_t group)
-{
-    const struct groups *gs = s->node->groups[s->id];
-    return gs != NULL ? groups_find(gs, group) : NULL;
-}
-
 struct group *groups_find(const struct groups *gs, uint32_t group)
 {
     return group < gs->by_id_count ? gs->by_id[group] : NULL;

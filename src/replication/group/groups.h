@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "group/group.h"
+#include "node/node.h"
 #include "node/shard.h"
 
 struct groups;
@@ -101,7 +102,11 @@ uint64_t groups_gone(const struct groups *gs, uint32_t group);
 struct group *groups_find(const struct groups *gs, uint32_t group); /* NULL: none here */
 
 /* The same among the shard's groups. A standalone node has none. */
-struct group *groups_find_on(const struct shard *s, uint32_t group);
+static inline struct group *groups_find_on(const struct shard *s, uint32_t group)
+{
+    const struct groups *gs = s->node->groups[s->id];
+    return gs != NULL ? groups_find(gs, group) : NULL;
+}
 
 /* All groups, ascending by id: `*at` from 0. NULL at the end. */
 struct group *groups_next(struct groups *gs, uint32_t *at);
