@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "group/group.h"
+#include "node/node.h"
 #include "node/shard.h"
 
 struct groups;
