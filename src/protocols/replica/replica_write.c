@@ -474,7 +474,7 @@ void opens_durable(struct replica *r)
 void opens_wrote(struct replica *r, unsigned from, uint32_t life, const struct raft_message *m)
 {
     struct replica_open *o = open_by_id(r, m->q_wrote.id);
-    if (o == NULL || o->ended || (o->fetching && m->q_wrote.beaten))
+    if (o == NULL || o->ended || (o->fetching && m->q_wrote.beaten && !o->again))
         return;
     if (m->q_wrote.beaten && !o->again) {
         struct slice ops = m->q_wrote.op;
