@@ -78,12 +78,12 @@ def headline(part: Result) -> Blocks:
                  shard."""),
             text(f"""**Beyond memory**, {part['cold_bytes'] / MIB:,.0f} MiB of values are in Torc with `{part['flags']}`, and in Kvrocks
                  with `{part['kvrocks_flags']}`. The files are in the operating system's page cache, so these rows measure the
-                 servers' read paths and not the device."""),
+                 servers' read paths and not the device. Each value has 400 bytes."""),
             text("""**Three nodes** of Torc have default settings, and the peer is a primary with two replicas. The guarantees differ:
                  Torc acknowledges a write when a majority has it, while the peer replicates asynchronously and can lose
                  acknowledged writes in a failover. `GET` and `SET` go to each key's leader. `MSET` goes to one node, and is a
                  transaction across partitions, except with
-                 [`redis-mode standalone`](one-redis.md), where a database is one partition.""")]
+                 [`redis-mode standalone`](one-redis.md), where a database is one partition. There are 100,000 keys.""")]
 
 
 def costs(part: Result, ratios: list[tuple[str, str]] | None = None) -> Blocks:
@@ -153,7 +153,7 @@ def idle(part: Result) -> Blocks:
 def other_loads(part: Result) -> Blocks:
     return [text("""With `fsync always` (`appendfsync always` for the others), every reply waits for a sync. The script calls `INCR`
                  and `EXPIRE`;
-                 `redis-benchmark` sends it at depth 16. Large values have 16 KiB."""),
+                 `redis-benchmark` sends it at depth 16. There are 100,000 keys, or 1,000 large values of 16 KiB."""),
             *comparison(part)]
 
 
@@ -228,7 +228,8 @@ def beyond_memory(part: Result) -> Blocks:
                  random order. The hash's values have {part['value_bytes']} bytes. Each fill is measured once, until the server is idle
                  again; bytes are `write_bytes` of `/proc/PID/io`."""),
             table(["Filling a", "Figure", "Torc", "Kvrocks", "Torc÷Kvrocks"], rows, labels=2),
-            text(f"""Strings are read uniformly at depth 16, and the files are dropped from the page cache before each round. The
+            text(f"""Strings are read uniformly at depth 16, after a warm-up.
+                 The files are dropped from the page cache before each round. The
                  [headline](#headline) has reads from the page cache.
                  Largest resident sets: {peaks}."""),
             *comparison(part)]
@@ -497,7 +498,8 @@ def method(approximate: bool) -> Blocks:
                  the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark`.
                  A load has 50 clients unless
                  stated, and its depth is the number of requests that each pipelines. A run saves each load's arguments and each
-                 server's rounds in `build/bench/results.json`."""),
+                 server's rounds in `build/bench/results.json`. The headline uses `torc bench`, except that `redis-benchmark` sends
+                 `ZADD` and `MSET`. Options that are not stated have the tool's defaults."""),
             text("""Servers and the load generator share the cores and talk over loopback. The generator can be the limit, and the
                  nodes of a cluster compete for the cores and the disk."""),
             text("""Unless a section says otherwise, single servers log every write and sync the log once a second. Redis and Valkey
