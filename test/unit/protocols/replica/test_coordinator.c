@@ -147,7 +147,7 @@ static void resend_finds_it_cold(struct hand *h)
     h->written = 0;
     h->now_us += REPLICA_RESEND_US;
     replica_tick(h->core);
-    assert_non_null(h->fetch);
+    CHECK(h->fetch != NULL);
     h->cold = false;
 }
 
