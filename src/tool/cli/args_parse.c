@@ -506,6 +506,7 @@ static int parse_add_backup(struct args *args, int argc, char **argv, int at,
                             struct failure *failure)
 {
     static char command[] = "ADD_BACKUP";
+    char *verb = argv[at];
     int st = 0;
     args->action = ARGS_COMMAND;
     args->operands[0] = command;
@@ -521,9 +522,29 @@ static int parse_add_backup(struct args *args, int argc, char **argv, int at,
         else
             st = take_option(args, argc, argv, &at, failure);
     }
+    if (args->action == ARGS_HELP) {
+        args->operands[0] = verb;
+        args->operand_count = 1;
+    }
     if (st == 0 && args->action == ARGS_COMMAND && args->operand_count != 2)
         return failure_set(failure, ST_INVALID, "add-backup takes one --backup HOST:PORT.");
     return st < 0 ? st : check_given(args, OPTIONS_COMMAND, failure);
+}
+
+/* Turns `cluster WORD ... --help` into `help cluster WORD`. */
+static void redirect_to_help(struct args *args)
+{
+    static char help[] = "help";
+    char **words = args->operands;
+    for (int i = 2; i < args->operand_count; i++) {
+        if (!verbs_is_server_help(slice_str(words[0]), slice_str(words[1]), slice_str(words[i])))
+            continue;
+        words[2] = words[1];
+        words[1] = words[0];
+        words[0] = help;
+        args->operand_count = 3;
+        return;
+    }
 }
 
 static int parse(int argc, char **argv, struct failure *failure, struct args *args)
@@ -554,6 +575,8 @@ static int parse(int argc, char **argv, struct failure *failure, struct args *ar
     args->action = is_command ? ARGS_COMMAND : verbs_find(argc - at, argv + at);
     if (args->action != ARGS_COMMAND)
         return parse_verb(args, argc, argv, at, failure);
+    if (!is_command)
+        redirect_to_help(args);
     st = is_command ? 0 : check_delete(args, failure);
     return st < 0 ? st : check_given(args, OPTIONS_COMMAND, failure);
 }

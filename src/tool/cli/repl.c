@@ -390,6 +390,12 @@ static bool is_stream(struct slice word)
 
 static void run_repeatedly(struct repl *r, int64_t times, size_t argc, const struct slice *argv)
 {
+    for (size_t i = 2; i < argc; i++) {
+        if (verbs_is_server_help(argv[0], argv[1], argv[i])) {
+            print_help(r, 3, (struct slice[]){slice_str("help"), argv[0], argv[1]});
+            return;
+        }
+    }
     r->unreachable = false;
     for (; times > 0 && !r->unreachable; times--) {
         if (interrupt_pending()) {

@@ -20,6 +20,7 @@
 #define KEY_ROWS    20 /* other lists get a quarter as many */
 #define COLUMNS_MAX 9
 #define PIPE_WIDTH  240 /* a key gets a third of the width */
+#define KEY_LEN_MIN 12  /* when a hot key is shortened to keep its node in view */
 #define CUT_MARK    "..."
 
 /* clang-format off */
@@ -49,7 +50,7 @@ static bool is_key(const char *field)
 
 /* Here and below, `width` is 0 for a pipe. */
 static void add_cell(struct table *t, const struct resp_reply *row, const char *field,
-                     unsigned column, unsigned width)
+                     unsigned column, unsigned width, size_t key_len_max)
 {
     const struct resp_reply *value = fields_get(row, field);
     if (value != NULL && value->type == RESP_REPLY_INTEGER) {
@@ -63,7 +64,7 @@ static void add_cell(struct table *t, const struct resp_reply *row, const char *
         quote_append(&cell, resp_reply_text(value));
     else
         layout_clean(&cell, fields_text(row, field)[0] != '\0' ? fields_text(row, field) : "-");
-    size_t len_max = (width > 0 ? width : PIPE_WIDTH) / 3;
+    size_t len_max = key ? key_len_max : width / 3;
     bool wide = (key || width > 0) && cell.len > len_max;
     cell.len = wide ? len_max : cell.len;
     if (wide || (key && fields_int(row, "key_cut", 0) != 0))
@@ -73,7 +74,7 @@ static void add_cell(struct table *t, const struct resp_reply *row, const char *
 
 /* Makes a table of the list's first `columns` columns, and of its key wherever that is. */
 static struct table make_table(const struct resp_reply *top, const struct list *list, size_t rows,
-                               unsigned columns, unsigned width)
+                               unsigned columns, unsigned width, size_t key_len_max)
 {
     struct table t = {0};
     const char *fields[COLUMNS_MAX] = {0};
@@ -88,7 +89,7 @@ static struct table make_table(const struct resp_reply *top, const struct list *
     t.columns = count;
     for (size_t i = 0; i < rows && (row = fields_item(top, list->name, i)) != NULL; i++)
         for (unsigned column = 0; column < count; column++)
-            add_cell(&t, row, fields[column], column, width);
+            add_cell(&t, row, fields[column], column, width, key_len_max);
     return t;
 }
 
@@ -96,10 +97,17 @@ static void append_list(const struct resp_reply *top, const struct list *list, s
                         unsigned width, struct buffer *out)
 {
     unsigned columns = COLUMNS_MAX;
-    struct table t = make_table(top, list, rows, columns, width);
+    size_t key_len_max = (width > 0 ? width : PIPE_WIDTH) / 3;
+    struct table t = make_table(top, list, rows, columns, width, key_len_max);
     while (columns > 1 && !table_fits(&t, width)) {
         buffer_free(&t.cells);
-        t = make_table(top, list, rows, --columns, width);
+        bool node_is_last =
+            list == &lists[0] && strcmp(list->columns[columns - 1].field, "node") == 0;
+        if (node_is_last && key_len_max > KEY_LEN_MIN)
+            key_len_max--;
+        else
+            columns--;
+        t = make_table(top, list, rows, columns, width, key_len_max);
     }
     buffer_append_str(out, "\n");
     table_print(&t, 0, out);

@@ -69,6 +69,12 @@ enum args_action verbs_find(int argc, char *const *argv)
     return v != NULL ? v->action : help ? ARGS_HELP : ARGS_COMMAND;
 }
 
+bool verbs_is_server_help(struct slice first, struct slice second, struct slice word)
+{
+    return slice_is_word(first, "cluster") && !slice_is_word(second, "keyslot") &&
+           slice_is_word(word, "--help");
+}
+
 static void name_of(const struct verb *v, char ret_name[VERBS_NAME_BYTES])
 {
     snprintf(ret_name, VERBS_NAME_BYTES, "%s%s%s", v->first, v->second[0] ? " " : "", v->second);
@@ -160,6 +166,12 @@ static void append_page(const struct verb *v, const char *name, struct buffer *o
 bool verbs_append_page(struct slice topic, struct buffer *out)
 {
     const char *group = NULL;
+    if (slice_is_word(topic, "add-backup")) {
+        buffer_append_str(out, "torc add-backup: add a backup node to a primary's cluster\n\n"
+                               "  torc add-backup --primary HOST:PORT --backup HOST:PORT\n\n"
+                               "It sends ADD_BACKUP to the primary: see `torc help add_backup`.\n");
+        return true;
+    }
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
         char name[VERBS_NAME_BYTES];
         name_of(&verbs[i], name);
@@ -176,6 +188,11 @@ bool verbs_append_page(struct slice topic, struct buffer *out)
     buffer_printf(
         out, "\n`torc %s VERB --help` shows a verb's options, an example and its exit codes.\n",
         group);
+    if (strcmp(group, "cluster") == 0)
+        buffer_append_str(
+            out, "\nOther words, such as replace, remove and safe-to-stop, are server commands.\n"
+                 "`torc cluster WORD --help` asks the server about one; `torc help cluster` lists "
+                 "all.\n");
     return true;
 }
 

@@ -13,6 +13,10 @@
  * two-word verb. Requires argc > 0. */
 enum args_action verbs_find(int argc, char *const *argv);
 
+/* Whether `word`, an argument of the server command `first second`, asks for its help. That holds
+ * for --help in CLUSTER's subcommands, except KEYSLOT, whose argument is a key. */
+bool verbs_is_server_help(struct slice first, struct slice second, struct slice word);
+
 #define VERBS_NAME_BYTES 32
 
 /* The verb's words as the table has them, such as "backup create"; "" if the words are no verb. */
