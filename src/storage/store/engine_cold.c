@@ -242,6 +242,14 @@ static unsigned share_rows(const struct scan_impl *s)
     return rows < CHUNK_ROWS_MAX ? (unsigned)rows + 1 : CHUNK_ROWS_MAX;
 }
 
+/* The merge holds a key of each part, so long keys count against the limit before they are taken. A
+ * scan for fewer rows than parts is exempt: asking for less must help. */
+static bool keys_exceed(const struct scan_impl *s, uint64_t key_bytes)
+{
+    return key_bytes > CHUNKS_BYTES_MIN && key_bytes > s->ask.limit_bytes &&
+           s->ask.limit_rows >= s->parts_count;
+}
+
 static int cold_open(struct cold *c)
 {
     struct scan_impl *s = c->s;
@@ -260,11 +268,17 @@ static int cold_open(struct cold *c)
     bytes = bytes > CHUNKS_BYTES_MIN ? bytes : CHUNKS_BYTES_MIN;
     c->part_bytes = s->parts_count > 1 ? bytes / s->parts_count : UINT64_MAX;
     c->parts = mem_zalloc(s->parts_count * sizeof(*c->parts));
+    uint64_t key_bytes = 0;
     for (size_t i = 0; st == 0 && i < s->parts_count; i++) {
+        if (keys_exceed(s, key_bytes)) {
+            s->bytes = key_bytes;
+            return ST_LIMIT;
+        }
         struct cold_part *part = &c->parts[c->parts_count++];
         part->where = parts[i];
         part->want = share_rows(s);
         st = part_next(c, part);
+        key_bytes += part->source.key.len;
         if (st == 0)
             merge_push(&c->merge, &part->source);
         else if (st == ST_NOTFOUND)

@@ -9,6 +9,7 @@
 #include "store/table_pins.h"
 
 #define SHORT_ROWS_MAX  2048 /* such a scan does not queue behind long ones */
+#define ITERATOR_ROWS   64   /* about what an iterator of the tier holds: a row of each file */
 #define BLOCK_BYTES_MIN (16u << 10)
 #define BLOCK_BYTES_MAX (1u << 20)
 /* An ordered index stays so long behind a scan that no client asked for. */
@@ -208,6 +209,8 @@ static void finish(struct scan_impl *s)
         unpin(s);
     s->running = false;
     s->e->scanned_bytes += s->bytes;
+    if (s->parts_count > 0)
+        s->e->scanned_bytes += s->bytes / (s->count + 1) * ITERATOR_ROWS;
     if (s->ask.weigh_head != NULL && s->e->tier != NULL)
         engine_reclaim_passed(s->e, s->dead - s->cold_dead, s->cold_dead, s->count);
     if (scan == NULL) {
