@@ -34,7 +34,7 @@ extern char **environ;
 /* jemalloc's, where it is linked. By default what is freed of 8 MiB and more goes back to the
  * system at once, and each long value costs the faults of all its pages again, several times over.
  * So it is kept for some seconds as the rest is, and a thread gives it back when nothing else
- * happens. */
+ * happens. server_memory_tick() sets a threshold that follows the memory. */
 extern const char *malloc_conf;
 const char *malloc_conf = "oversize_threshold:0,background_thread:true";
 

@@ -92,7 +92,10 @@ void server_memory_start(struct server *server)
 
 void server_memory_tick(const struct server *server)
 {
-    server_process_trim(metrics_read(&server->shared.node->large.memory_bytes) / UNUSED_HEAP_PART);
+    uint64_t bytes = metrics_read(&server->shared.node->large.memory_bytes) / UNUSED_HEAP_PART;
+    server_process_trim(bytes);
+    /* Between two ticks, the freed copies of a few long values would fill a small container. */
+    server_process_release_above(bytes);
 }
 
 int server_memory_check(const struct server *server, const struct settings *fresh, unsigned setting,

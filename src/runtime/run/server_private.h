@@ -145,5 +145,8 @@ int server_backups_store(void *ctx, const char *name, struct slice text);
 
 /* server_process.c */
 void server_process_begin(struct server *server);    /* before there are data */
+/* A free stretch of the heap of this size goes back to the system at once. Call it periodically, as
+ * it misses threads that have not allocated yet. */
+void server_process_release_above(size_t bytes);
 void server_process_trim(uint64_t unused_bytes_max); /* the allocator's, if it keeps more */
 void server_process(void *ctx, struct node_process *process);

@@ -48,6 +48,19 @@ void server_process_trim(uint64_t unused_bytes_max)
         mallctl("arena.4096.purge", NULL, NULL, NULL, 0); /* 4096: MALLCTL_ARENAS_ALL */
 }
 
+void server_process_release_above(size_t bytes)
+{
+    unsigned arenas;
+    size_t len = sizeof(arenas);
+    if (mallctl == NULL || mallctl("opt.narenas", &arenas, &len, NULL, 0) != 0)
+        return;
+    for (unsigned i = 0; i < arenas; i++) {
+        char name[64];
+        snprintf(name, sizeof(name), "arena.%u.oversize_threshold", i);
+        mallctl(name, NULL, NULL, &bytes, sizeof(bytes)); /* fails until a thread uses the arena */
+    }
+}
+
 /* What was allocated and mapped says little: pages count when they are first written. */
 static void memory_figures(struct node_process *process)
 {
