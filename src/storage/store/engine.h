@@ -200,7 +200,7 @@ struct engine_scan {
      * keyspace of nodes has only such rows, so it costs other puts nothing. */
     bool upkeep;
     uint64_t limit_rows;  /* > 0 */
-    uint64_t limit_bytes; /* ST_LIMIT when the rows found need more; the first is always let in */
+    uint64_t limit_bytes; /* ST_LIMIT if the rows, or their merge, need more; one row always fits */
     uint64_t now_ms;
     engine_head_weight *weigh_head; /* NULL, or see store/engine_page.h */
     /* NULL, or asked at the point in time that is seen: what is live is judged by what it returns,

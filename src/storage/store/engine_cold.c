@@ -14,9 +14,10 @@
 #define CHUNK_ROWS_MAX   256u
 #define CHUNK_BYTES_MAX  (64u << 10) /* a chunk ends unless one more such row would fit */
 #define CHUNKS_BYTES_MIN (1u << 20)  /* all chunks may have this, or a quarter of limit_bytes */
-#define CANCEL_ROWS_MASK 1023u       /* how often a long run of dead rows looks for a cancel */
-#define TIDY_PAUSE_MS    500u        /* between two times that compaction is sent for, and ... */
-#define TIDY_BYTES_MS    10000u      /* ... more the more it may have to write: 10 MB a second */
+#define LOW_LIMIT_BYTES  (4u << 20)
+#define CANCEL_ROWS_MASK 1023u  /* how often a long run of dead rows looks for a cancel */
+#define TIDY_PAUSE_MS    500u   /* between two times that compaction is sent for, and ... */
+#define TIDY_BYTES_MS    10000u /* ... more the more it may have to write: 10 MB a second */
 
 struct cold_row {
     size_t key_at, key_len, value_len; /* in bytes; the value follows the key */
@@ -242,12 +243,12 @@ static unsigned share_rows(const struct scan_impl *s)
     return rows < CHUNK_ROWS_MAX ? (unsigned)rows + 1 : CHUNK_ROWS_MAX;
 }
 
-/* The merge holds a key of each part, so long keys count against the limit before they are taken. A
- * scan for fewer rows than parts is exempt: asking for less must help. */
+/* The merge holds a key of each part, so long keys count against a low limit before they are taken.
+ * Its caller then asks again, with a higher limit or for fewer rows than parts. */
 static bool keys_exceed(const struct scan_impl *s, uint64_t key_bytes)
 {
     return key_bytes > CHUNKS_BYTES_MIN && key_bytes > s->ask.limit_bytes &&
-           s->ask.limit_rows >= s->parts_count;
+           s->ask.limit_bytes < LOW_LIMIT_BYTES && s->ask.limit_rows >= s->parts_count;
 }
 
 static int cold_open(struct cold *c)
