@@ -144,7 +144,7 @@ int server_backups_load(struct server *server, char error[CONFIG_ERROR_BYTES]);
 int server_backups_store(void *ctx, const char *name, struct slice text);
 
 /* server_process.c */
-void server_process_begin(struct server *server);    /* before there are data */
+void server_process_begin(struct server *server); /* before there are data */
 /* A free stretch of the heap of this size goes back to the system at once. Call it periodically, as
  * it misses threads that have not allocated yet. */
 void server_process_release_above(size_t bytes);
