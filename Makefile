@@ -136,7 +136,7 @@ simulate: configure ## each planted bug, and 20 seeds of each workload (LONG=1: 
 soak: ## all unit tests under ASan; all tiers with LONG=1 (more rounds, longer faults), then with epoll; hours
 	$(prepare_tiers)
 	$(if $(SUITES),,$(MAKE) asan)
-	TORC_BUILD=$(BUILD) LONG=1 SUITE_SECONDS_MAX=7200 test/run $(SUITES); long=$$?; \
+	TORC_BUILD=$(BUILD) LONG=1 SUITE_SECONDS_MAX=10800 test/run $(SUITES); long=$$?; \
 	TORC_BUILD=$(BUILD) TORC_IO_BACKEND=epoll test/run $(SUITES) && exit $$long
 
 .PHONY: cluster-faults
