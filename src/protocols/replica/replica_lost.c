@@ -157,6 +157,8 @@ bool lost_unread(struct replica *r, const struct record *come)
     lost_disk_look(r);
     if (!is_apart(come, r->ops->now_ms(r->ctx)) && !(disk_hides(r) && is_writer_heard(r, come)))
         return false;
+    if (r->recall.needed)
+        return true; /* `disk` lacks the dots of records that the scan has not reached */
     for (unsigned i = 0; i < r->slots; i++) {
         const struct replica_owner *owner = &r->owner[i];
         if (i != r->self && owner->id != 0 && has_base(owner, come) &&

@@ -47,6 +47,7 @@ static void on_page(struct replica_walk *walk, int st, bool more)
         return;
     c->needed = false;
     c->lacks_us = 0;
+    dots_copy(&r->disk, &r->seen); /* the scanned records may be on disk only */
     r->tell_gap_us = REPLICA_TELL_US;
     replica_state_keep(r);
 }
