@@ -3,7 +3,8 @@
  *       what it says, but that an earlier build wrote the later format where the former will do;
  * odd:  the rest are commands, each behind a u16 length, to a small cluster; what is refused
  * changes nothing, what is obeyed makes the next epoch (but for an update without news), and the
- *       guarantees hold. Then what is next proposed is obeyed. */
+ *       guarantees hold. Then what is next proposed is obeyed.
+ * The rest is also read as a member's report of usage. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -11,6 +12,7 @@
 #include "base/status.h"
 #include "cluster/state/cluster_next.h"
 #include "cluster/state/cluster_state.h"
+#include "cluster/status/cluster_usage.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -90,6 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0)
         return 0;
     struct reader r = {.left = slice_make(data + 1, size - 1)};
+    CHECK(cluster_usage_decode(r.left, &(struct node_load){0}).len <= r.left.len);
     if (data[0] % 2 == 0) {
         if (cluster_state_decode(r.left, &s) != 0)
             return 0;

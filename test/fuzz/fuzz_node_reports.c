@@ -1,12 +1,31 @@
 /* The records that end a member's load report: refused requests and flush events. Also a shard's
- * report of recoveries. */
+ * reports of recoveries and of sizes, and the stored map of keyspaces. */
 #include "base/check.h"
 #include "base/mem.h"
 #include "node/flush_events.h"
+#include "node/node_private.h"
 #include "node/recovery_notes.h"
 #include "node/refused.h"
+#include "node/sizes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_keyspaces(struct slice bytes)
+{
+    struct node *node;
+    struct node_keyspaces stored;
+    CHECK(node_create(&(struct node_options){.shards = 1, .partitions = 2}, &node) == 0);
+    if (node_keyspaces_decode(node, bytes, &stored) == 0)
+        for (unsigned db = 0; db < NODE_SPACES; db++)
+            CHECK(size_limit_valid(stored.limit[db]));
+    node->keyspaces.limit[0] = (struct size_limit){1000, SIZE_VOLATILE_LRU};
+    for (uint64_t now_us = 0; now_us < SIZES_FRESH_US; now_us += SIZES_FRESH_US / 2) {
+        sizes_hear(node, bytes, false, now_us);
+        uint64_t due_bytes = sizes_round(node, 0, now_us).bytes;
+        CHECK(due_bytes <= sizes_of(node, 0).bytes);
+    }
+    node_free(node);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -25,5 +44,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (unsigned i = 0; i < sum.count; i++)
         CHECK(sum.notes[i].kind < RECOVERY_KINDS);
     recovery_notes_free(notes);
+    check_keyspaces(slice_make(data, size));
     return 0;
 }

@@ -1,14 +1,21 @@
 /* Fuzzes encoded dot sets, as from peers or disk. Only the canonical encoding is accepted, and a
- * merge of two sets covers both. */
+ * merge of two sets covers both. The input is also read as a replica's saved state. */
 #include "base/check.h"
 #include "base/status.h"
 #include "replica/dots.h"
+#include "replica/replica_private.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice all = slice_make(data, size);
+    struct replica_kept kept;
+    if (replica_state_look(all, &kept) == 0) {
+        CHECK(kept.id == replica_state_id(all));
+        dots_free(&kept.seen);
+    }
+
     struct dots d = {0}, other = {0};
     int st = dots_decode(all, &d);
     if (st != 0) {

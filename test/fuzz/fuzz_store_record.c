@@ -1,6 +1,8 @@
 /* Records, operations and row keys from disk: nothing there may overrun, and what is accepted is
  * the one encoding of what it says. */
 #include "base/check.h"
+#include "base/mem.h"
+#include "base/splice.h"
 #include "base/status.h"
 #include "store/record.h"
 
@@ -17,6 +19,24 @@ static void touch(struct slice s)
 {
     for (size_t i = 0; i < s.len; i++)
         (void)*(const volatile uint8_t *)&s.data[i];
+}
+
+/* A splice that counts as an edit gives the same string either way. */
+static void check_splice(struct slice bytes)
+{
+    BUFFER_AUTO struct buffer spliced = {0};
+    const struct slice base = slice_str("the earlier value");
+    struct splice splice;
+    if (splice_decode(bytes, &splice) != 0)
+        return;
+    int st = splice_apply(&spliced, base, &splice);
+    if (!splice_is_run(&splice, base.len))
+        return;
+    const struct edit edit = {&(struct edit_run){splice.offset, splice.added}, 1};
+    CHECK(st == 0 && spliced.len == edit_length(&edit, base.len));
+    MEM_AUTO uint8_t *edited = mem_alloc(spliced.len);
+    edit_apply(edited, base, &edit);
+    same_bytes(&spliced, slice_make(edited, spliced.len));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -57,5 +77,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         row_key_encode(&encoded, partition, generation, keyspace, key);
         same_bytes(&encoded, all);
     }
+    check_splice(all);
     return 0;
 }

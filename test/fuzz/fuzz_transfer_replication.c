@@ -1,9 +1,14 @@
 /* Fuzzes what a source sends after PSYNC. A unit consists of whole commands, a unit that is cut
- * short is never taken, and adapting a command stays within its words. */
+ * short is never taken, and adapting a command stays within its words. The input is also checked
+ * as the code of an exported library. */
+#include <stdio.h>
+
 #include "base/check.h"
 #include "base/hash.h"
+#include "transfer/export_libraries.h"
 #include "transfer/follow/commands.h"
 #include "transfer/follow/psync.h"
+#include "types/dump_libraries.h"
 
 #define NOW_MS INT64_C(1800000000000)
 
@@ -24,12 +29,27 @@ static void check_unit(struct slice unit, struct command_words *words)
     }
 }
 
+static void check_library(struct slice code)
+{
+    BUFFER_AUTO struct buffer dump = {0};
+    struct failure failure;
+    dump_libraries_append(&dump, code);
+    dump_seal(&dump, 0);
+    FILE *shown = stderr;
+    stderr = fopen("/dev/null", "w"); /* for its warnings */
+    int st = export_libraries_check(buffer_slice(&dump), true, &failure);
+    fclose(stderr);
+    stderr = shown;
+    CHECK(st == 0 || memmem(code.data, code.len, "server", 6) != NULL);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct psync p = {0};
     struct command_words words = {0};
     struct slice snapshot, stream, unit;
     size_t at = 0;
+    check_library(slice_make(data, size));
     for (; at < size && p.stage != PSYNC_STREAM; at++) {
         if (psync_take(&p, slice_make(data + at, 1), &snapshot, &stream) < 0)
             return 0;
