@@ -4,7 +4,7 @@ import tempfile
 import time
 
 from parts import NO_REWRITE, SMALL_MEMORY, Plan, Result, alternate, check_keys, fill, redis_benchmark, running
-from servers import Failed, Server, Torc, TorcCluster, ask, output, wait_until
+from servers import Failed, Server, Torc, TorcAsOneRedis, TorcCluster, output, wait_until
 
 KEY = "key:__rand_int__"
 PAIR = f" {KEY} VALUE"
@@ -70,19 +70,15 @@ def disk_writes(plan: Plan) -> Result:
 
 
 def export(plan: Plan) -> Result:
-    def timed(server: Server, *words: str) -> float:
-        began = time.monotonic()
-        output(plan.programs.torc, "-p", str(server.ports[0]), "--timeout", "60s", *words)
-        return time.monotonic() - began
-
     rows = []
     for keys in plan.size(300_000), plan.size(3_000_000):
         with Torc(plan.programs, *SMALL_MEMORY) as torc, tempfile.TemporaryDirectory() as folder:
             fill(plan, torc, keys)
             check_keys(torc, keys)
             torc.settle(limit_s=20)
-            rows.append({"keys": keys, "export_s": timed(torc, "export", f"{folder}/keys.jsonl"),
-                         "backup_s": timed(torc, "backup", "create", f"{folder}/backup")})
+            began = time.monotonic()
+            output(plan.programs.torc, "-p", str(torc.ports[0]), "--timeout", "60s", "export", f"{folder}/keys.jsonl")
+            rows.append({"keys": keys, "export_s": time.monotonic() - began})
             with open(f"{folder}/keys.jsonl", "rb") as file:
                 if (found := sum(1 for _ in file)) != keys:
                     raise Failed(f"the export has {found} of {keys} keys")
@@ -91,11 +87,14 @@ def export(plan: Plan) -> Result:
 
 def replication(plan: Plan) -> Result:
     keys = plan.size(100_000)
-    loads = [("SET, depth 1", 15_000, "SET" + PAIR), ("SET, depth 16", 80_000, "-P 16 SET" + PAIR), ("MSET of 2", 5_000, "MSET" + PAIR * 2)]
-    with TorcCluster(plan.programs) as cluster:
-        wait_until("transactions", functools.partial(ask, cluster.ports[0], "MSET a 1 b 1"))
-        cluster.settle(window_s=0.5)
-        return {"keys": keys, "cases": [case(plan, [cluster], title, requests, f"-r {keys} {command}") for title, requests, command in loads]}
+    arguments = f"-P 16 -r {keys} SET" + PAIR
+    others = [TorcAsOneRedis(plan.programs, name="standalone"), plan.replicated_peer("--appendfsync", "always")]
+    with running(TorcCluster(plan.programs, name="cluster"), others) as servers:
+        wait_until("settled leaders", functools.partial(leaders_stay, servers[0], 0.5 if plan.quick else 2))
+        for server in servers:
+            load(server, max(800, keys * 3 // 2), arguments)
+            server.settle()
+        return {"keys": keys, "cases": [case(plan, servers, "SET, depth 16", 80_000, arguments)]}
 
 
 def loopback_bytes() -> int:

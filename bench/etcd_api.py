@@ -9,8 +9,8 @@ import shutil
 import tempfile
 import time
 
-from parts import Figures, Load, Plan, Result, alternate, running
-from servers import WAIT_S, EtcdCluster, Failed, Server, TorcAsEtcd, etcd_leader, etcdctl, output, wait_until
+from parts import Load, Plan, Result, alternate, etcd_load, running
+from servers import WAIT_S, EtcdCluster, Failed, Server, TorcAsEtcd, etcdctl, wait_until
 
 GIB = 1 << 30
 HUGE_VALUE_BYTES = 4096
@@ -19,15 +19,8 @@ FILL_STEP_KEYS = 100_000  # keys per run of the generator, so that each run ends
 MEMORY_MIB_MIN = 128
 DISK_FACTOR, DISK_MORE_BYTES = 1.5, 6 * GIB  # a replica's disk bytes per value byte; extra space for its log and old versions
 QUIET_S = 3
-LOADS = (("Put, 200 clients", "set -c 200"), ("Txn, 200 clients", "txn -c 200"), ("Range of one key, 200 clients", "get -c 200"),
-         ("Range, pages of 500", "page -c 10"), ("1,000 watchers of a prefix", "watch -c 10 --watchers 1000"))
-
-
-def load(plan: Plan, server: Server, arguments: str) -> Figures:
-    if not plan.programs.etcd_load:
-        raise Failed("etcd's Go client is not installed")
-    ports = server.etcd_ports if isinstance(server, TorcAsEtcd) else server.ports
-    return dict(json.loads(output(plan.programs.etcd_load, *arguments.split(), f"127.0.0.1:{ports[etcd_leader(ports)]}")))
+LOADS = (("Txn, 200 clients", "txn -c 200"), ("Range, pages of 500", "page -c 10"),
+         ("1,000 watchers of a prefix", "watch -c 10 --watchers 1000"))
 
 
 def elections(cluster: TorcAsEtcd) -> int:
@@ -46,13 +39,13 @@ def beside_etcd(plan: Plan) -> Result:
     common = f"--keys {keys} --for {plan.time()}"
     with running(TorcAsEtcd(plan.programs), [EtcdCluster()]) as servers:
         for server in servers:
-            load(plan, server, f"fill --keys {keys}")
+            etcd_load(plan, server, f"fill --keys {keys}")
         for title, arguments in LOADS:
             arguments += " " + common
-            loads: dict[str, tuple[Server, Load]] = {one.name: (one, functools.partial(load, plan, one, arguments)) for one in servers}
+            loads: dict[str, tuple[Server, Load]] = {one.name: (one, functools.partial(etcd_load, plan, one, arguments)) for one in servers}
             cases.append(alternate(plan, title, arguments, loads, plan.rounds()))
         torc = servers[0]
-        deaf = load(plan, torc, f"deaf --keys {puts} --value-bytes 65536 --info {','.join(map(str, torc.ports))}")
+        deaf = etcd_load(plan, torc, f"deaf --keys {puts} --value-bytes 65536 --info {','.join(map(str, torc.ports))}")
     return {"common": common, "cases": cases, "deaf_puts": puts, "deaf_bytes": [deaf["half"], deaf["all"]]}
 
 
@@ -89,11 +82,11 @@ def huge_store(plan: Plan) -> Result:
         before = wait_for_leaders(cluster)
         for keys in small, large:
             for first in range(filled, keys, FILL_STEP_KEYS):
-                load(plan, cluster, f"fill -c 4 --first {first} --keys {min(keys, first + FILL_STEP_KEYS)} --value-bytes {HUGE_VALUE_BYTES}")
+                etcd_load(plan, cluster, f"fill -c 4 --first {first} --keys {min(keys, first + FILL_STEP_KEYS)} --value-bytes {HUGE_VALUE_BYTES}")
             filled = keys
             plan.say(f"{keys:,} keys in {replicas} of 3 nodes")
-            load(plan, cluster, f"{command} --keys {keys}")  # the next run frees the versions that this one replaces
-            sizes.append(load(plan, cluster, f"{command} --keys {keys}"))
+            etcd_load(plan, cluster, f"{command} --keys {keys}")  # the next run frees the versions that this one replaces
+            sizes.append(etcd_load(plan, cluster, f"{command} --keys {keys}"))
             sizes[-1].update(bytes=keys * HUGE_VALUE_BYTES, end_bytes=store_bytes(cluster), peak_bytes=cluster.peak_bytes(),
                              elections=elections(cluster) - before)
             plan.say(str(sizes[-1]))

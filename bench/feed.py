@@ -76,7 +76,7 @@ def catch_up(plan: Plan, server: Server, arguments: str) -> Figures:
     took_s = time.monotonic() - began
     if events < writes["requests"]:
         raise Failed(f"{events} events of {writes['requests']} writes")
-    return {"writes_per_s": writes["per_s"], "per_s": events / took_s, "cpu_us": (server.cpu_s() - before_s) / events * 1e6}
+    return {"per_s": events / took_s, "cpu_us": (server.cpu_s() - before_s) / events * 1e6}
 
 
 def measure_kind(plan: Plan, title: str, kind: typing.Callable[[Programs], Server], common: str) -> Result:

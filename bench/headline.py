@@ -11,7 +11,7 @@ import costs
 import datatypes
 from parts import (NO_REWRITE, SMALL_MEMORY, Figures, Load, Plan, Result, alternate, bench, fill, into_page_cache, redis_benchmark,
                    running)
-from servers import ERRORS, Failed, Kvrocks, RedisWithReplicas, Server, Torc, TorcAsOneRedis, TorcCluster, ask, wait_until
+from servers import ERRORS, Failed, Kvrocks, Server, Torc, TorcAsOneRedis, TorcCluster, ask, wait_until
 
 KEYS = 1_000_000
 CLUSTER_KEYS = 100_000
@@ -69,8 +69,7 @@ def beyond_memory(plan: Plan) -> typing.Iterator[list[Server]]:
 
 @contextlib.contextmanager
 def three_nodes(plan: Plan, kind: type[TorcCluster] = TorcCluster) -> typing.Iterator[list[Server]]:
-    name, program = ("Valkey", plan.programs.valkey) if plan.programs.valkey else ("Redis", plan.programs.redis)
-    with running(kind(plan.programs), [RedisWithReplicas(name, program, *NO_REWRITE)]) as servers:
+    with running(kind(plan.programs), [plan.replicated_peer()]) as servers:
         wait_until("transactions", lambda: ask(servers[0].ports[0], "MSET a 1 b 1"))
         if kind is TorcCluster:  # TorcAsOneRedis waits for that when it starts
             wait_until("settled leaders", lambda: costs.leaders_stay(servers[0], 2))

@@ -1,7 +1,5 @@
 """Measures three nodes with redis-mode standalone: what commands cost in a home, and how a home spreads under load."""
-import concurrent.futures
 import contextlib
-import functools
 import json
 import signal
 import subprocess
@@ -9,62 +7,25 @@ import time
 
 import costs
 from costs import KEY, PAIR
-from parts import NO_REWRITE, PROBE_KEYS, Load, Plan, Result, Rounds, alternate, bench, check_keys, fill, write
-from servers import WAIT_S, Failed, RedisWithReplicas, Server, TorcAsOneRedis, ask, wait_until
+from parts import Plan, Result, bench, check_keys, fill
+from servers import WAIT_S, Failed, TorcAsOneRedis, ask, wait_until
 
-ALWAYS = *NO_REWRITE, "--appendfsync", "always"
 SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) return redis.call('INCR', KEYS[2])"
-SPREAD_DB = 1
 VALUE_BYTES = 1024  # in the home that spreads
 SPREADING_S = 600  # the longest that it may take
 
 
-def commands(plan: Plan, torc: Server, keys: int) -> list[Result]:
-    name, program = ("Valkey", plan.programs.valkey) if plan.programs.valkey else ("Redis", plan.programs.redis)
-    with RedisWithReplicas(name, program, *ALWAYS) as peer:
+def measure(plan: Plan) -> Result:
+    keys, torc = plan.size(100_000), TorcAsOneRedis(plan.programs)
+    with torc, plan.replicated_peer("--appendfsync", "always") as peer:
+        torc.wait_master()
         for server in torc, peer:
             sha = ask(server.ports[0], f'SCRIPT LOAD "{SCRIPT}"')[0]
             for command in "SET" + PAIR, f"HSET hash:{KEY} field VALUE":
                 costs.load(server, max(800, keys * 3 // 2), f"-P 16 -r {keys} {command}")
-        loads = [("SET", 30_000, "SET" + PAIR), ("SET, depth 16", 160_000, "-P 16 SET" + PAIR), ("MSET of 10", 16_000, "MSET" + PAIR * 10),
-                 ("HSET", 24_000, f"HSET hash:{KEY} field VALUE"), ("Script of two keys", 20_000, f"EVALSHA {sha} 2 {KEY} n:{KEY} VALUE")]
-        return [costs.case(plan, [torc, peer], title, requests, f"-r {keys} {command}", fixed=True) for title, requests, command in loads]
-
-
-def pipelined_set(plan: Plan, torc: Server, keys: int) -> Result:
-    requests, arguments = max(800, plan.size(100_000)), f"-P 16 -r {keys} SET" + PAIR
-    loads: dict[str, tuple[Server, Load]] = {name: (torc, functools.partial(costs.load, torc, requests, f"--dbnum {db} {arguments}"))
-                                             for name, db in (("home", 0), ("spread", SPREAD_DB))}
-    costs.load(torc, requests, f"--dbnum {SPREAD_DB} {arguments}")  # the home has its keys already
-    return alternate(plan, "SET, depth 16", arguments, loads, plan.rounds())
-
-
-def failover(plan: Plan, torc: TorcAsOneRedis) -> Rounds:
-    """Kills the home's leader, which also leads a third of the spread database. Returns the seconds of a pipeline to each."""
-    selects = {"home": "SELECT 0", "spread": f"SELECT {SPREAD_DB}"}
-    found: Rounds = {name: [] for name in selects}
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        for _ in range(plan.rounds()):
-            torc.start()
-            for select in selects.values():
-                write(torc.ports[1], select, range(PROBE_KEYS))
-            began = time.monotonic()
-            torc.kill(0)
-            ends = {name: pool.submit(write, torc.ports[1], select, range(PROBE_KEYS)) for name, select in selects.items()}
-            for name, end in ends.items():
-                found[name].append({"seconds": end.result() - began})
-    plan.say("failover: " + "; ".join(name + "".join(f" {one['seconds']:.2f} s" for one in kills) for name, kills in found.items()))
-    return found
-
-
-def measure(plan: Plan) -> Result:
-    keys = plan.size(100_000)
-    torc = TorcAsOneRedis(plan.programs, "--fsync", "always")
-    with torc:
-        torc.wait_master()
-        wait_until("a spread database", lambda: ask(torc.ports[0], f"KEYSPACE ALTER {SPREAD_DB} PARTITIONS ALL FLUSH"))
-        return {"keys": keys, "cases": commands(plan, torc, keys),
-                "pipelined": pipelined_set(plan, torc, keys), "probe_keys": PROBE_KEYS, "failover": failover(plan, torc)}
+        loads = [("HSET", 24_000, f"HSET hash:{KEY} field VALUE"), ("Script of two keys", 20_000, f"EVALSHA {sha} 2 {KEY} n:{KEY} VALUE")]
+        return {"keys": keys, "cases": [costs.case(plan, [torc, peer], title, requests, f"-r {keys} {command}", fixed=True)
+                                        for title, requests, command in loads]}
 
 
 def spread(torc: TorcAsOneRedis) -> float:

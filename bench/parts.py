@@ -11,12 +11,14 @@ import tempfile
 import time
 import typing
 
-from servers import EtcdCluster, Failed, Programs, Redis, Server, Torc, TorcCluster, ask, output, wait_until
+from servers import (EtcdCluster, Failed, Programs, Redis, RedisWithReplicas, Server, Torc, TorcAsEtcd, TorcAsOneRedis, TorcCluster, ask,
+                     etcd_leader, output, wait_until)
 
 Figures = dict[str, float]
 Rounds = dict[str, list[Figures]]  # by server
 Result = dict[str, typing.Any]  # one part's results, as stored in JSON
 Load = typing.Callable[[], Figures]
+Probes = dict[str, tuple[str, typing.Sequence[typing.Sequence[int]]]]  # by row: the command that selects a keyspace, and each client's keys
 
 NO_REWRITE = "--auto-aof-rewrite-percentage", "0"
 SMALL_MEMORY = "--table-memory", "32mb", "--cache-memory", "16mb", "--block-cache-memory", "16mb"
@@ -58,6 +60,10 @@ class Plan:
             if program:
                 yield Redis(name, program, *flags, tls=tls)
 
+    def replicated_peer(self, *flags: str) -> Server:
+        name, program = ("Valkey", self.programs.valkey) if self.programs.valkey else ("Redis", self.programs.redis)
+        return RedisWithReplicas(name, program, *NO_REWRITE, *flags)
+
 
 def bench(plan: Plan, server: Server, arguments: str, *options: str, port: int = 0, may_stall: bool = False) -> Figures:
     """One run of `torc bench`. Requests that a stalled server leaves unanswered count in the latencies; errors end the part."""
@@ -90,9 +96,11 @@ def redis_benchmark(server: Server, requests: int, *arguments: str) -> Figures:
     return {"requests": requests, "per_s": float(row[1])}
 
 
-def etcd_load(plan: Plan, server: EtcdCluster, arguments: str) -> Figures:
-    assert plan.programs.etcd_load
-    return dict(json.loads(output(plan.programs.etcd_load, *arguments.split(), f"127.0.0.1:{server.ports[server.leader()]}")))
+def etcd_load(plan: Plan, server: Server, arguments: str) -> Figures:
+    if not plan.programs.etcd_load:
+        raise Failed("etcd's Go client is not installed")
+    ports = server.etcd_ports if isinstance(server, TorcAsEtcd) else server.ports
+    return dict(json.loads(output(plan.programs.etcd_load, *arguments.split(), f"127.0.0.1:{ports[etcd_leader(ports)]}")))
 
 
 def alternate(plan: Plan, title: str, command: str, loads: dict[str, tuple[Server, Load]], rounds: int) -> Result:
@@ -103,11 +111,10 @@ def alternate(plan: Plan, title: str, command: str, loads: dict[str, tuple[Serve
         first = number % len(names)
         for name in names[first:] + names[:first]:
             server, load = loads[name]
-            before_s, wakeups = server.cpu_s(), server.wakeups()
+            before_s = server.cpu_s()
             figures = load()
             server.settle()
-            found[name].append({**figures, "cpu_us": (server.cpu_s() - before_s) / figures["requests"] * 1e6,
-                                "wakeups": (server.wakeups() - wakeups) / figures["requests"]})
+            found[name].append({**figures, "cpu_us": (server.cpu_s() - before_s) / figures["requests"] * 1e6})
     plan.say(f"{title}: " + "; ".join(name + "".join(f" {one['per_s']:,.0f}" for one in found[name]) for name in names))
     return {"title": title, "command": command, "rounds": found}
 
@@ -135,13 +142,11 @@ def other_loads(plan: Plan) -> Result:
                "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", cert)
         files = "--tls-cert-file", cert, "--tls-key-file", key, "--tls-ca-cert-file", cert
         with running(Torc(plan.programs, "--tls", "optional", *files), plan.others(*NO_REWRITE, *files, tls=True)) as servers:
-            large, requests = "-n 1 --keys 1000 --value-bytes 16kb", plan.requests(200_000)
+            requests = plan.requests(200_000)
             for server in servers:
                 fill(plan, server, keys)
-                fill(plan, server, 1000, "-n 1 --value-bytes 16kb")
                 sha = ask(server.ports[0], f'SCRIPT LOAD "{SCRIPT}"')[0]
             cases.append(compare(plan, servers, "GET, one client", f"get -c 1 {some}", rounds))
-            cases.append(compare(plan, servers, "GET, large values", f"get {large} {common}", rounds))
             cases.append(alternate(plan, "GET over TLS", f"get --tls {some}", {
                 one.name: (one, functools.partial(bench, plan, one, f"get {some}", "--tls", "--cacert", cert, port=one.tls_port))
                 for one in servers}, rounds))
@@ -154,18 +159,18 @@ def other_loads(plan: Plan) -> Result:
 def three_nodes(plan: Plan) -> Result:
     keys, cases = plan.size(100_000), []
     common = f"--keys {keys} --for {plan.time()}"
-    with running(TorcCluster(plan.programs, "--fsync", "always"), [EtcdCluster()] if plan.programs.etcd_load else []) as (torc, *others):
+    with running(TorcAsEtcd(plan.programs, "--fsync", "always"), [EtcdCluster()] if plan.programs.etcd_load else []) as (torc, *others):
         make_quorum_keyspace(torc)
         for keyspace in "0", "quorum":
             fill(plan, torc, keys, f"-n {keyspace}")
-        for etcd in others:
-            etcd_load(plan, typing.cast(EtcdCluster, etcd), f"fill --keys {keys}")
+        stores = {"etcd API": torc, "etcd": others[0]} if others else {}
+        for server in stores.values():
+            etcd_load(plan, server, f"fill --keys {keys}")
         for title, arguments in ("write, 200 clients", "set -c 200"), ("write, 10 clients", "set -c 10"), ("read, 200 clients", "get -c 200"):
             arguments += " " + common
             loads: dict[str, tuple[Server, Load]] = {"strong": (torc, functools.partial(bench, plan, torc, arguments)),
                                                      "quorum": (torc, functools.partial(bench, plan, torc, arguments, "-n", "quorum"))}
-            for etcd in others:
-                loads["etcd"] = etcd, functools.partial(etcd_load, plan, typing.cast(EtcdCluster, etcd), arguments)
+            loads |= {name: (server, functools.partial(etcd_load, plan, server, arguments)) for name, server in stores.items()}
             cases.append(alternate(plan, title, arguments, loads, plan.rounds()))
     return {"common": common, "cases": cases}
 
@@ -243,24 +248,31 @@ def tail_latency(plan: Plan) -> Result:
     return {"command": arguments, "flags": " ".join(SMALL_TABLE), "rows": rows}
 
 
-def failover(plan: Plan) -> Result:
-    singles = [[PROBE_KEYS + client] for client in range(PROBE_CLIENTS)]
-    probes: dict[str, tuple[str, typing.Sequence[typing.Sequence[int]]]] = {
-        f"quorum, {PROBE_CLIENTS} clients with one key each": ("KEYSPACE USE quorum", singles),
-        f"strong, {PROBE_CLIENTS} clients with one key each": ("SELECT 0", singles),
-        f"strong, one pipeline of {PROBE_KEYS:,} keys": ("SELECT 0", [range(PROBE_KEYS)])}
+def kills(plan: Plan, torc: Server, probes: Probes) -> dict[str, list[float]]:
+    """Kills the nodes in turn, or always the home's leader. Returns the seconds until all writes of each probe have succeeded."""
     found: dict[str, list[float]] = {name: [] for name in probes}
-    with TorcCluster(plan.programs) as torc, concurrent.futures.ThreadPoolExecutor(2 * PROBE_CLIENTS + 1) as pool:
-        make_quorum_keyspace(torc)
+    with concurrent.futures.ThreadPoolExecutor(2 * PROBE_CLIENTS + 1) as pool:
         for kill in range(plan.rounds()):
             torc.start()
-            survivor = torc.ports[(kill + 1) % 3]
+            victim = 0 if isinstance(torc, TorcAsOneRedis) else kill % 3
+            survivor = torc.ports[(victim + 1) % 3]
             write(survivor, "SELECT 0", range(PROBE_KEYS))
             began = time.monotonic()
-            torc.kill(kill % 3)
+            torc.kill(victim)
             ends = {name: [pool.submit(write, survivor, use, keys) for keys in clients] for name, (use, clients) in probes.items()}
             for name, futures in ends.items():
                 found[name].append(max(future.result() for future in futures) - began)
+    return found
+
+
+def failover(plan: Plan) -> Result:
+    clients, singles = f"{PROBE_CLIENTS} clients with one key each", [[PROBE_KEYS + client] for client in range(PROBE_CLIENTS)]
+    with TorcCluster(plan.programs) as torc:
+        make_quorum_keyspace(torc)
+        found = kills(plan, torc, {f"quorum, {clients}": ("KEYSPACE USE quorum", singles), f"strong, {clients}": ("SELECT 0", singles),
+                                   f"strong, one pipeline of {PROBE_KEYS:,} keys": ("SELECT 0", [range(PROBE_KEYS)])})
+    with TorcAsOneRedis(plan.programs) as torc:
+        found |= kills(plan, torc, {f"`redis-mode standalone`, {clients}": ("SELECT 0", singles)})
     if plan.programs.etcd_load:
         etcd, times = EtcdCluster(), found.setdefault("etcd, one `etcdctl put`", [])
         with etcd:

@@ -15,6 +15,7 @@ BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose fi
 UNMEASURED = "This run did not measure it."
 QUOTED = "These rows come from the sections that they link to. etcd is the peer with Torc's guarantees."
 Blocks = list[str]  # paragraphs, tables and commands
+Pairs = list[tuple[str, str]]  # the two servers of each ratio
 
 
 def text(words: str) -> str:
@@ -48,17 +49,17 @@ def with_best_peer(part: Result, cost: typing.Callable[[list[Figures]], float]) 
     return {**part, "cases": cases}
 
 
-def comparison(part: Result, program: str | None = "torc bench") -> Blocks:
-    """A row for each case: requests a second, the first server's ratio to each other one, and CPU time."""
+def comparison(part: Result, program: str | None = "torc bench", ratios: Pairs | None = None, baseline: str = "") -> Blocks:
+    """A row for each case: requests a second, these ratios of them, and CPU time. The defaults and `baseline` are as in costs()."""
     part = with_best_peer(part, lambda rounds: -median(rounds))
-    first, *others = names = list(part["cases"][0]["rounds"])
+    names, ratios = [name for name in part["cases"][0]["rounds"] if name != baseline], ratios or first_to_others(part)
     rows = []
     for case in part["cases"]:
         rounds = case["rounds"]
         rows.append([case["title"], *(f"{median(rounds[name]):,.0f}" for name in names),
-                     *(paired(rounds[first], rounds[name]).text() for name in others),
+                     *(paired(rounds[a], rounds[b]).text() for a, b in ratios),
                      "/".join(f"{cpu_us(rounds[name]):.1f}" for name in names)])
-    head = ["Requests/s", *names, *(f"{first}÷{name}" for name in others), "CPU µs"]
+    head = ["Requests/s", *names, *map("÷".join, ratios), "CPU µs"]
     command = f"Load: `{program} ... {part['common']}`." if program else ""
     return [table(head, rows), text(f"{command} {rounds_line(part)}")]
 
@@ -82,28 +83,34 @@ def headline(part: Result) -> Blocks:
             text("""**Three nodes** of Torc have default settings, and the peer is a primary with two replicas. The guarantees differ:
                  Torc acknowledges a write when a majority has it, while the peer replicates asynchronously and can lose
                  acknowledged writes in a failover. `GET` and `SET` go to each key's leader. `MSET` goes to one node, and is a
-                 transaction across partitions, except with
-                 [`redis-mode standalone`](one-redis.md), where a database is one partition. There are 100,000 keys.""")]
+                 transaction across partitions, except **as one Redis**: with
+                 [`redis-mode standalone`](one-redis.md), a database is one partition. There are 100,000 keys.""")]
 
 
-def costs(part: Result, ratios: list[tuple[str, str]] | None = None) -> Blocks:
-    """A row for each case: each server's CPU time, and these ratios of it. The default is the first server's to each other one."""
+def costs(part: Result, ratios: Pairs | None = None, baseline: str = "") -> Blocks:
+    """A row for each case: each server's CPU time, and these ratios of it. The default is the first server's to each other one.
+    The server `baseline` appears only in ratios, because another section has its figures."""
     part = with_best_peer(part, cpu_us)
-    names, ratios = list(part["cases"][0]["rounds"]), ratios or first_to_others(part)
+    names, ratios = [name for name in part["cases"][0]["rounds"] if name != baseline], ratios or first_to_others(part)
     rows = ([case["title"], *(f"{cpu_us(case['rounds'][name]):,.2f}" for name in names),
              *(cpu_ratio(case["rounds"][a], case["rounds"][b]).text() for a, b in ratios)] for case in part["cases"])
     return [table(["CPU µs a request", *names, *map("÷".join, ratios)], rows), rounds_line(part)]
 
 
-def first_to_others(part: Result) -> list[tuple[str, str]]:
+def first_to_others(part: Result) -> Pairs:
     first, *others = part["cases"][0]["rounds"]
     return [(first, name) for name in others]
 
 
+def others_to_last(part: Result) -> Pairs:
+    *others, last = part["cases"][0]["rounds"]
+    return [(name, last) for name in others]
+
+
 def shards(part: Result) -> Blocks:
-    return [text(f"""Single nodes with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes.
-                 `bench/instructions.py --shards 4` counts instructions instead of time."""),
-            *costs(part, [(name, first) for first, name in first_to_others(part)])]
+    return [text(f"""Single nodes with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes. The [headline](#headline) has the
+                 times of one shard. `bench/instructions.py --shards 4` counts instructions instead of time."""),
+            *costs(part, [(name, first) for first, name in first_to_others(part)], baseline="1")]
 
 
 def values(part: Result) -> Blocks:
@@ -122,22 +129,24 @@ def disk_writes(part: Result) -> Blocks:
 
 
 def export(part: Result) -> Blocks:
-    rows = ([f"{one['keys']:,}", f"{one['export_s']:.2f}", f"{one['backup_s']:.2f}"] for one in part["rows"])
+    rows = ([f"{one['keys']:,}", f"{one['export_s']:.2f}"] for one in part["rows"])
     return [text(f"A single node with `{part['flags']}` has values of 100 bytes. Its files are in the page cache."),
-            table(["Keys", "`torc export` s", "`torc backup create` s"], rows, labels=0)]
+            table(["Keys", "`torc export` s"], rows, labels=0)]
 
 
 def replication(part: Result) -> Blocks:
-    return [text(f"""All clients connect to one of three nodes with default settings, and write 100 bytes to {part['keys']:,} keys. An
-                 `MSET` is a transaction over the partitions of its keys."""),
-            *costs(part)]
+    return [text(f"""Three nodes run in each [`redis-mode`](one-redis.md). Clients write 100 bytes to {part['keys']:,} keys through one
+                 node, which in `standalone` is the leader. The peer is a primary with two asynchronous replicas and
+                 `appendfsync always`."""),
+            *costs(part, others_to_last(part))]
 
 
 def transactions(part: Result) -> Blocks:
     first, *variants, peer = part["cases"][0]["rounds"]
     return [text(f"""Three nodes have default settings, [64 partitions](operations/size.md#choose-the-number-of-partitions), or
                  [one leader](membership.md#one-leading-node) for all partitions. The keyspace has `ATOMIC yes` and up to
-                 {part['keys']:,} values of 100 bytes. All clients connect to one node: the leader, if there is only one. The peer is a
+                 {part['keys']:,} values of 100 bytes. Unlike in the headline, a `SET` may be forwarded, since
+                 all clients connect to one node: the leader, if there is only one. The peer is a
                  primary with two asynchronous replicas and `appendfsync always`. At depth 32 there are two clients."""),
             *costs(part, [(first, peer), *((name, first) for name in variants)])]
 
@@ -153,24 +162,25 @@ def idle(part: Result) -> Blocks:
 def other_loads(part: Result) -> Blocks:
     return [text("""With `fsync always` (`appendfsync always` for the others), every reply waits for a sync. The script calls `INCR`
                  and `EXPIRE`;
-                 `redis-benchmark` sends it at depth 16. There are 100,000 keys, or 1,000 large values of 16 KiB."""),
+                 `redis-benchmark` sends it at depth 16. There are 100,000 keys."""),
             *comparison(part)]
 
 
 def three_nodes(part: Result) -> Blocks:
     return [text("""A write is acknowledged when two of three nodes have synced it (`fsync always`). The columns are a strong
-                 keyspace, a [quorum keyspace](develop/quorum.md) and etcd. Strong reads and etcd's reads are linearizable. Their
-                 clients connect to the leaders; going through another node adds a hop. etcd is loaded through its Go client
-                 (`bench/etcd/load.go`)."""),
-            *comparison(part)]
+                 keyspace, a [quorum keyspace](develop/quorum.md), Torc's [etcd API](develop/etcd.md) and etcd. Except in the quorum
+                 keyspace, reads are linearizable and clients connect to the leaders; going through another node adds a hop. The last
+                 two are loaded through etcd's Go client (`bench/etcd/load.go`), which needs more CPU than `torc bench`."""),
+            *comparison(part, ratios=others_to_last(part))]
 
 
 def failover(part: Result) -> Blocks:
     rows = ([name, *(f"{took:.2f}" for took in (statistics.median(times), min(times), max(times)))]
             for name, times in part["seconds"].items())
-    return [text(f"""One of three nodes with default settings is killed with `kill -9`; for etcd it is the leader. The time runs until
+    return [text(f"""One of three nodes with default timeouts is killed with `kill -9`; for `redis-mode standalone` and etcd it is the
+                 leader. The time runs until
                  a surviving node has acknowledged all writes of the row. Each strong partition holds its own election, so the
-                 slowest one counts. Torc's three loads run at once, and compete for the cores. Kills: {part['kills']}."""),
+                 slowest one counts. The first three loads run at once, and compete for the cores. Kills: {part['kills']}."""),
             table(["Writes", "Median s", "Shortest s", "Longest s"], rows)]
 
 
@@ -210,7 +220,8 @@ def types(part: Result) -> Blocks:
 
 def trees(part: Result) -> Blocks:
     return [text(f"""The writes of the previous section run at depth 16, on one shard. Each load but the last has one key. Keys start
-                 empty, fields and members are drawn from {part['names']:,} names, and a pop takes what the row above has added.
+                 empty, fields and members are drawn from {part['names']:,} names, and `RPOP` takes what `LPUSH` has added.
+                 `ZPOPMIN` starts with a member for each name; `ZADD` is in the [headline](#headline).
                  The other rows each start new servers, whose data may fit in Torc's table without a flush: the next section includes flushes."""),
             *costs(part)]
 
@@ -277,16 +288,11 @@ def cluster_queues(part: Result) -> Blocks:
 
 
 def one_redis(part: Result) -> Blocks:
-    sets, kills = part["pipelined"]["rounds"].values(), part["failover"]
-    return [text(f"""Three nodes have [`redis-mode standalone`](one-redis.md) and `fsync always`. Clients connect to the master that
+    return [text(f"""Three nodes have [`redis-mode standalone`](one-redis.md). Clients connect to the master that
                  `SENTINEL` names, and write 100 bytes to {part['keys']:,} keys. The script calls `SET` and `INCR`. The peer is a primary
                  with two replicas and `appendfsync always`; unlike Torc, it replies without waiting for a replica. On two cores a node has one shard. With more, most requests pass between threads,
-                 and cost more."""),
-            *costs(part),
-            text(f"""Compared with a spread database on the same nodes, a pipelined `SET` takes {cpu_ratio(*sets).text()}
-                 times the CPU. After `kill -9` of the home's leader, a pipeline of {part['probe_keys']:,} writes is acknowledged in
-                 {median(kills['home'], 'seconds'):.2f} s, or {paired(kills['home'], kills['spread'], 'seconds').text()} times
-                 the spread database's time. Only these two pipelines run, so the load is lighter than under [Failover](#failover).""")]
+                 and cost more. `GET`, `SET` and `MSET` are in the [headline](#headline)."""),
+            *costs(part)]
 
 
 def spreading(part: Result) -> Blocks:
@@ -326,14 +332,13 @@ def siblings(part: Result) -> Blocks:
 
 def feed(part: Result) -> Blocks:
     rows = ([one["title"], *(f"{one[cursor]['p50']:.1f} / {one[cursor]['p99']:.1f}" for cursor in ("all", "key")),
-             f"{one['catch_up']['per_s']:,.0f}", f"{one['catch_up']['writes_per_s']:,.0f}",
-             f"{one['catch_up']['cpu_us']:.1f}"] for one in part["cases"])
+             f"{one['catch_up']['per_s']:,.0f}", f"{one['catch_up']['cpu_us']:.1f}"] for one in part["cases"])
     return [text("""Servers with default settings take `SET`s at depth 16, with a [history](changes.md) and without one."""),
-            *comparison(part),
+            *comparison(part, baseline="off"),
             text(f"""The delay runs from sending a `SET` until a reader with `BLOCK` has its event, at {part['probes_per_s']} writes
                  a second; the table has its median and p99. To catch up, one reader takes the events of one more round of writes,
                  with `COUNT {part['count']}`, after a restart, which leaves them on disk. The files are in the page cache."""),
-            table(["Servers", "Delay ms, all partitions", "Delay ms, `KEY`", "Catching up, events/s", "Writes/s", "CPU µs"], rows)]
+            table(["Servers", "Delay ms, all partitions", "Delay ms, `KEY`", "Catching up, events/s", "CPU µs"], rows)]
 
 
 def cache(part: Result) -> Blocks:
@@ -390,7 +395,7 @@ def etcd_api(part: Result) -> Blocks:
     before, after = (f"{size / 1024:,.0f} KiB" for size in part["deaf_bytes"])
     return [text("""Three nodes of each serve etcd's Go client (`bench/etcd/load.go`), which connects to the leader. Reads are
                  linearizable. A Txn compares a key's revision and puts it. In the row of watchers a request is one event at one
-                 watcher, while ten clients write."""),
+                 watcher, while ten clients write. Puts and reads of one key are under [Three nodes](#three-nodes)."""),
             *comparison(part, "load"),
             text(f"""With a watcher that never reads, Torc's nodes held {before} of responses after half of {part['deaf_puts']:,}
                  puts of 64 KiB, and {after} after all.""")]
@@ -466,13 +471,11 @@ def with_quotes(sections: dict[str, str]) -> str:
 
     quotes = [quote("Synced writes/s of 200 clients, against etcd", "cluster", "write, 200 clients", "strong", "etcd"),
               quote("Linearizable reads/s of 200 clients, against etcd", "cluster", "read, 200 clients", "strong", "etcd"),
-              quote("Puts/s through etcd's API and client, against etcd", "etcd", "Put, 200 clients", "Torc", "etcd"),
-              *(quote(f"`redis-mode standalone`: CPU µs of a synced {row}, against asynchronous replicas", "one-redis", row,
-                      "Torc", "(Valkey|Redis)")
-                for row in ("SET", "MSET of 10")),
+              quote("Puts/s through etcd's API and client, against etcd", "cluster", "write, 200 clients", "etcd API", "etcd"),
               quote("BullMQ jobs/s in one partition, against one server", "cluster-queues", "BullMQ, `PARTITIONS 1`", "Torc", "peer"),
               quote("BullMQ jobs/s with spread keys, against one server", "cluster-queues", "BullMQ, spread keys", "Torc", "peer"),
               ["Failover: seconds until writes succeed, against etcd", "failover", kill("strong, .* clients.*"), kill("etcd.*"), ""],
+              ["Failover with `redis-mode standalone`: seconds, against etcd", "failover", kill("`redis-mode.*"), kill("etcd.*"), ""],
               ["Failover: seconds for a pipeline to all partitions", "failover", kill("strong, one pipeline.*"), "", ""]]
     rows = [[f"[{title}](#{anchor(name)})", *cells] for title, name, *cells in quotes if cells[0]]
     first, *others = re.sub(rf"\n\n{re.escape(QUOTED)}\n(\n\|.*)+", "", sections["headline"]).split("\n\n")

@@ -272,8 +272,8 @@ class TorcAsOneRedis(TorcCluster):
     """A cluster with redis-mode standalone. After start(), node 0 leads the home of database 0."""
     CLUSTER_INFO = "CLUSTER SHOW INFO"
 
-    def __init__(self, programs: Programs, *flags: str) -> None:
-        super().__init__(programs, "--redis-mode", "standalone", "--partitions", str(PARTITIONS), *flags)
+    def __init__(self, programs: Programs, *flags: str, name: str = "Torc") -> None:
+        super().__init__(programs, "--redis-mode", "standalone", "--partitions", str(PARTITIONS), *flags, name=name)
 
     def call(self, command: str) -> typing.Any:
         return json.loads(output("redis-cli", "-e", "--json", "-p", str(self.ports[0]), *command.split()))

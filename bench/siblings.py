@@ -97,9 +97,11 @@ def commands(plan: Plan) -> Result:
             wait_until("the new keyspace", functools.partial(ask, port, "SELECT siblings"))
         plain = {"write": load(cluster, "quorum", [(request(b"SET", key, VALUE), b"+OK\r\n") for key in keys]),
                  "read": load(cluster, "quorum", [(request(b"GET", key), bulk(VALUE)) for key in keys])}
+        pairs = list(zip(keys, contexts(cluster, keys)))
         for number in range(1 + plan.rounds()):
             for title in plain:
-                pairs = zip(keys, contexts(cluster, keys))
+                if title == "read":  # only writes change the contexts
+                    pairs = list(zip(keys, contexts(cluster, keys)))
                 exchanges = [(request(b"VSET", key, context, VALUE), b"+OK\r\n") if title == "write" else
                              (request(b"VGET", key), b"*3\r\n%s*1\r\n%s*1\r\n:-1\r\n" % (bulk(context), bulk(VALUE))) for key, context in pairs]
                 loads = [("siblings", load(cluster, "siblings", exchanges)), ("plain", plain[title])]

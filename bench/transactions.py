@@ -3,11 +3,11 @@ import functools
 
 import costs
 from costs import KEY, PAIR
-from parts import NO_REWRITE, Plan, Result, running
-from servers import RedisWithReplicas, Server, TorcCluster, TorcWithOneLeader, ask, wait_until
+from parts import Plan, Result, running
+from servers import Server, TorcCluster, TorcWithOneLeader, ask, wait_until
 
 DEEP = "-c 2 -P 32"
-LOADS = [("SET", 15_000, "SET" + PAIR), ("MSET of 10", 3_200, "MSET" + PAIR * 10),
+LOADS = [("SET", 15_000, "SET" + PAIR), ("MSET of 2", 8_000, "MSET" + PAIR * 2),
          ("MSET of 10, depth 32", 3_200, f"{DEEP} MSET" + PAIR * 10), ("MGET of 5, depth 32", 32_000, f"{DEEP} MGET" + f" {KEY}" * 5),
          ("DEL of 5, depth 32", 1_600, f"{DEEP} DEL" + f" {KEY}" * 5)]  # the last, and short, as it uses up the keys
 
@@ -25,8 +25,7 @@ def compare(plan: Plan, servers: list[Server]) -> Result:
 
 
 def measure(plan: Plan) -> Result:
-    name, program = ("Valkey", plan.programs.valkey) if plan.programs.valkey else ("Redis", plan.programs.redis)
     others = [TorcCluster(plan.programs, "--partitions", "64", name="64 partitions"), TorcWithOneLeader(plan.programs, name="One leader"),
-              RedisWithReplicas(name, program, *NO_REWRITE, "--appendfsync", "always")]
+              plan.replicated_peer("--appendfsync", "always")]
     with running(TorcCluster(plan.programs), others) as servers:
         return compare(plan, servers)

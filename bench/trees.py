@@ -24,8 +24,12 @@ def writes(plan: Plan) -> Result:
     lists = f"LPUSH over {LISTS} lists"
     commands = datatypes.WRITES | {"ZPOPMIN": "ZPOPMIN zset", lists: "LPUSH list:N VALUE"}
     # Each group has its own servers, so that no load pays for flushing the keys of another.
-    for group in ["LPUSH", "RPOP"], ["XADD"], ["SADD"], ["HSET"], ["ZADD", "ZPOPMIN"], [lists]:
+    for group in ["LPUSH", "RPOP"], ["XADD"], ["SADD"], ["HSET"], ["ZPOPMIN"], [lists]:
         with running(Torc(plan.programs, "--shards", "1"), plan.others(*NO_REWRITE)) as servers:
+            if "ZPOPMIN" in group:
+                datatypes.fill_key(servers, "zset", names)
+                for server in servers:
+                    server.settle(limit_s=20)
             for title in group:
                 requests = max(1, names // (8 if title == "ZPOPMIN" else 4) // (DEPTH * CLIENTS)) * DEPTH * CLIENTS
                 cases.append(datatypes.compare(plan, servers, title, commands[title], DEPTH, requests, LISTS if title == lists else names))
