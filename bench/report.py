@@ -13,6 +13,7 @@ README_BEGIN, README_END = "<!-- bench/run writes from here -->", "<!-- to here 
 CHART = "![Torc's throughput relative to its peers]"
 BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose figures come from other commands
 UNMEASURED = "This run did not measure it."
+INCOMPLETE = "These rows failed or ran out of time"
 QUOTED = "These rows come from the sections that they link to. etcd is the peer with Torc's guarantees."
 Blocks = list[str]  # paragraphs, tables and commands
 Pairs = list[tuple[str, str]]  # the two servers of each ratio
@@ -72,7 +73,7 @@ def headline(part: Result) -> Blocks:
         rows.append([title, peer, *(f"{median(one):,.0f}" for one in both), to_fastest_peer(case).text(),
                      "/".join(f"{cpu_us(one):,.1f}" for one in both)])
     return [table(["Load", "Peer", "Torc, requests/s", "Peer, requests/s", "Torc÷peer (range)", "CPU µs, Torc/peer"], rows, labels=2),
-            *([text(f"These rows failed or ran out of time: {'; '.join(part['missing'])}.")] if part["missing"] else []),
+            *([text(f"{INCOMPLETE}: {'; '.join(part['missing'])}.")] if part["missing"] else []),
             f"{CHART}(images/speed.svg)",
             text(f"A pipeline has 16 requests. {rounds_line(part)} A warm-up comes first."),
             text(f"""**One node** has {part['keys']:,} values of 100 bytes, and the **large sorted set** as many members. Torc has one
@@ -451,9 +452,13 @@ def with_origin(body: Blocks, origin: Blocks) -> Blocks:
     return [*body[:end], text(" ".join(body[end:] + origin))]
 
 
+def table_rows(section: str) -> list[list[str]]:
+    return [line[2:-2].split(" | ") for line in section.splitlines() if line.startswith("| ")]
+
+
 def cell(section: str, row: str, column: str) -> str:
     """Reads the first table of a section, by patterns for the row's label and the column's head. Empty if there is no such cell."""
-    lines = [line[2:-2].split(" | ") for line in section.splitlines() if line.startswith("| ")]
+    lines = table_rows(section)
     return next((value for line in lines[1:] if re.fullmatch(row, line[0])
                  for head, value in zip(lines[0], line) if re.fullmatch(column, head)), "")
 
@@ -547,11 +552,16 @@ def page(results: Result, earlier: str = "") -> str:
     return "\n\n".join(blocks + method("≈" in "".join(blocks))) + "\n"
 
 
-def readme(results: Result, earlier: str) -> str:
-    """Replaces the text between the README's markers with the headline."""
-    rows = [[f"{case['group']}: {case['title']}", fastest_peer(case), to_fastest_peer(case).text()]
-            for case in results["parts"]["headline"]["cases"]]
+def readme(benchmarks: str, earlier: str) -> str:
+    """Replaces the text between the README's markers with the tables of the page's headline, if that is complete."""
+    top, section, *_ = benchmarks.split("\n## ")
+    if UNMEASURED in section or INCOMPLETE in section:
+        return earlier
+    rates, *quotes = (block for block in section.split("\n\n") if block.startswith("| "))
+    rows = ([load, peer, ratio] for load, peer, _, _, ratio, _ in table_rows(rates)[1:])
+    cores = re.findall(r"Machine:\s(\d+)", top + section)[-1]
     blocks = [table(["Load", "Peer", "Throughput, Torc÷peer (range)"], rows, labels=2),
-              text(f"""50 clients and all servers share {results['machine']['cores']} cores, and files are in the page cache. On three nodes
-                   the peer replicates asynchronously. See [the benchmarks](docs/BENCHMARKS.md).""")]
+              text(f"""In [these benchmarks](docs/BENCHMARKS.md), 50 clients and all servers share {cores} cores, and files are in the page
+                   cache. On three nodes the peer above replicates asynchronously; etcd is the peer with Torc's guarantees."""),
+              *(block.replace("](#", "](docs/BENCHMARKS.md#") for block in quotes)]
     return "\n\n".join([earlier.partition(README_BEGIN)[0] + README_BEGIN, *blocks, README_END + earlier.partition(README_END)[2]])
