@@ -1,5 +1,6 @@
 """Measures the cost of shards, large values, disk writes, export, replication and idle nodes."""
 import functools
+import re
 import tempfile
 import time
 
@@ -98,8 +99,9 @@ def replication(plan: Plan) -> Result:
 
 
 def loopback_bytes() -> int:
-    with open("/sys/class/net/lo/statistics/tx_bytes", encoding="utf-8") as file:
-        return int(file.read())
+    """Unlike /sys/class/net, this file always describes the caller's network namespace."""
+    with open("/proc/net/dev", encoding="utf-8") as file:
+        return int(re.findall(r"\blo:\s*(\d+)", file.read())[0])
 
 
 def leaders_stay(cluster: Server, seconds: float) -> bool:
