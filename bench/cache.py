@@ -63,7 +63,7 @@ def writes(plan: Plan, server: Server, title: str, keys: int, requests: int) -> 
 def measure(plan: Plan) -> Result:
     keys = plan.size(200_000)
     with Torc(plan.programs, "--shards", "1") as torc:
-        cases = [writes(plan, torc, "One node", keys, plan.requests(200_000))]
+        cases = [writes(plan, torc, "One node", keys, plan.requests(100_000))]
     with TorcCluster(plan.programs, "--shards", "1") as cluster:
-        cases.append(writes(plan, cluster, "Three nodes", keys, plan.requests(50_000)))
+        cases.append(writes(plan, cluster, "Three nodes", keys, plan.requests(20_000)))
     return {"keys": keys, "cases": cases, "rows": [zipf(plan, keys, exponent) for exponent in EXPONENTS]}

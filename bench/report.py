@@ -514,14 +514,15 @@ def method(approximate: bool) -> Blocks:
                  run with `--appendonly yes --save ""`, without extra I/O threads and, in their favor, without automatic AOF
                  rewrites."""),
             "## Repeat a measurement",
-            text("""The peers are the newest `redis-server`, `valkey-server` and `kvrocks` on `PATH`, and Debian's etcd. A run that
-                 writes this page requires Redis 8 or later and Valkey, and Kvrocks for `headline` and `beyond`.
-                 conda-forge has them:"""),
+            text("""The peers are the newest `redis-server`, `valkey-server` and `kvrocks` on `PATH`, and the first `etcd`. A run that
+                 writes this page requires Redis 8 or later, Valkey, and for their sections Kvrocks and etcd. `make bench` installs
+                 Debian's etcd and its Go client, and conda-forge has the others:"""),
             """    for peer in redis-server valkey-server kvrocks; do
         micromamba create -y -p ~/peers/$peer -c conda-forge $peer
         PATH=$PATH:~/peers/$peer/bin
     done
     make bench                                                # the whole page
+    make bench ARGS=--resume                                  # the parts that an interrupted run has not finished
     make bench ARGS="--only headline --update --within 450"   # the headline, in under eight minutes""",
             text(f"""`--only PART` measures one section, and `--short` takes two short rounds of the main ones. Both leave this page
                  alone, unless `--update` is given. `--round SECONDS` changes the length of most rounds. The parts, in the order of the sections:

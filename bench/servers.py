@@ -27,7 +27,7 @@ class Failed(Exception):
     """A measurement can't be trusted or completed."""
 
 
-ERRORS = Failed, OSError, ValueError, ArithmeticError, subprocess.SubprocessError  # these end one measurement, not the run
+ERRORS = Failed, OSError, ValueError, LookupError, ArithmeticError, subprocess.SubprocessError  # these end one measurement, not the run
 
 
 @dataclasses.dataclass(frozen=True)
