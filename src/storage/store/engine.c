@@ -297,6 +297,7 @@ void engine_put(struct engine *e, const struct key *key, const struct record *re
 {
     struct table_before before;
     before_put(e, key, record->value.len);
+    e->shed.deaths += (record->flags & RECORD_TOMBSTONE) != 0;
     if (e->tier == NULL && (record->flags & RECORD_TOMBSTONE))
         table_remove(e->table, key, &before);
     else
@@ -340,6 +341,8 @@ bool engine_turn(struct engine *e, uint64_t lsn, uint64_t now_ms)
     if (unlikely(e->limit.strict || e->limit.watcher != NULL))
         more |= engine_limit_turn(e);
     engine_reclaim_turn(e);
+    if (unlikely(e->now_ms >= e->shed.due_ms))
+        engine_shed_turn(e);
     if (unlikely(e->counts_asked))
         engine_counts_turn(e);
     engine_scans_turn(e);

@@ -20,6 +20,7 @@ enum table_verdict engine_expired(void *ctx, const struct key *key, const struct
                                   bool clean)
 {
     struct engine *e = ctx;
+    e->shed.deaths++;
     if (unlikely(record_typed(record)) && e->heads != NULL)
         e->heads->replaced(e->heads, key, record->value, NULL);
     uint64_t judge_ms = engine_part(e, key->partition)->pub.judge_ms;

@@ -9,6 +9,7 @@
  *   engine_flush.c  frozen generations on their way into the tier
  *   engine_drop.c   keyspaces on their way out
  *   engine_reclaim.c  disk space after many deletes
+ *   engine_shed.c   memory after many deletes and expiries
  *   engine_count.c  how many keys are live
  *   engine_tally.c  how many of them a partition has, and their weight
  *   engine_limit.c  limits of memory, and eviction
@@ -169,6 +170,15 @@ struct engine_reclaim {
     struct work work;
 };
 
+struct engine_shed {
+    bool running;
+    uint64_t deaths;  /* deletes and expiries since the last run began */
+    uint64_t records; /* in the table when the last run ended */
+    uint64_t due_ms;  /* of the next check */
+    uint64_t lsn;     /* the run waits until this is flushed */
+    uint64_t cursor;
+};
+
 struct engine_memory { /* of the table, being made ready */
     struct work work;
     struct engine *engine;
@@ -218,6 +228,7 @@ struct engine {
     unsigned flaws;
     struct engine_memory memory;
     struct engine_reclaim reclaim;
+    struct engine_shed shed;
     struct engine_limit limit;
 
     /* generations */
@@ -246,7 +257,8 @@ struct engine {
 
     /* A key that the tier has is whole in the table, in this filter, or among the unread rows of
      * its partition. Any other key is absent. Dropped keyspaces aside, a key is added here when it
-     * is evicted, installed, left out by the warm-up, or cached as a header. */
+     * is evicted, installed, left out by the warm-up, or cached as a header. A dead row that is
+     * equivalent to no row may be in none of the three (engine_shed.c). */
     struct hash_filter cold_keys;
 
     /* fetches */
@@ -403,6 +415,7 @@ void engine_flushes_read(struct engine *e); /* nobody does any more */
 
 /* Drops. */
 void engine_drops_turn(struct engine *e);
+void engine_shed_turn(struct engine *e);
 void engine_reclaim_turn(struct engine *e);
 /* A page of weights has passed so many dead rows in the table and in the tier. */
 void engine_reclaim_passed(struct engine *e, uint64_t hot, uint64_t cold, uint64_t live);

@@ -190,6 +190,10 @@ typedef bool table_accept(void *ctx, const struct key *key, const struct record 
 int table_random(struct table *t, uint64_t random, table_accept *accept, void *ctx,
                  struct key *ret_key);
 
+/* Evicts tombstones, absent markers and records reported as expired from the cache, a few at a time
+ * as table_walk() does. Those that is_void() accepts are not added to options.evicted. */
+bool table_shed(struct table *t, uint64_t *cursor, unsigned rows, table_accept *is_void, void *ctx);
+
 /* --- in order --- */
 
 /* Asks for an ordered index over active and frozen records; table_ordered_step() builds it until it

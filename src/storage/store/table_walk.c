@@ -1,6 +1,7 @@
 /* Looking over all records of the table: expiry, walks, random picks. */
 #include "base/prng.h"
 #include "base/status.h"
+#include "store/hash_filter.h"
 #include "store/table_private.h"
 
 #define EXPIRE_WAIT_PART  8  /* a chunk is looked at again after an eighth of the mean time left */
@@ -10,6 +11,7 @@
 #define RANDOM_TRIES      64
 #define RANDOM_SLOTS      (2 * BUCKET_ROWS)
 #define RANDOM_BUCKETS    512
+#define WALK_SLOTS        (RANDOM_SLOTS * BUCKET_ROWS)
 
 /* Does what a judge said. */
 static void row_sentence(struct table *t, struct row *r, const struct key *key,
@@ -136,18 +138,25 @@ void table_expire(struct table *t, uint64_t now_ms, unsigned rows, table_judge *
 
 /* --- walking: bucket by bucket; a split only moves rows to a bucket still to come --- */
 
+/* A sentence reorders the bucket, so a walk collects its rows first. */
+static unsigned walk_collect(const struct table *t, uint64_t bucket, struct row *found[WALK_SLOTS])
+{
+    unsigned count = 0;
+    struct bucket *at = NULL;
+    do {
+        count += index_bucket(&t->index, bucket, &at, found + count);
+    } while (at != NULL && count + BUCKET_ROWS <= WALK_SLOTS);
+    for (unsigned i = 0; i < count; i++)
+        __builtin_prefetch(found[i]);
+    return count;
+}
+
 bool table_walk(struct table *t, uint64_t *cursor, unsigned rows, table_judge *judge, void *ctx)
 {
     int64_t budget = rows;
     for (; *cursor < t->index.buckets && budget > 0; ++*cursor, budget--) {
-        struct row *found[RANDOM_SLOTS * BUCKET_ROWS];
-        unsigned count = 0;
-        struct bucket *at = NULL;
-        do { /* a judge's sentence reorders the bucket: collect first */
-            count += index_bucket(&t->index, *cursor, &at, found + count);
-        } while (at != NULL && count + BUCKET_ROWS <= ARRAY_SIZE(found));
-        for (unsigned i = 0; i < count; i++)
-            __builtin_prefetch(found[i]);
+        struct row *found[WALK_SLOTS];
+        unsigned count = walk_collect(t, *cursor, found);
         for (unsigned i = 0; i < count; i++, budget--)
             if (!row_is_marker(found[i]))
                 row_show(t, found[i], judge, ctx);
@@ -160,17 +169,40 @@ bool table_forget_partitions(struct table *t, uint64_t *cursor, unsigned rows, t
 {
     int64_t budget = rows;
     for (; *cursor < t->index.buckets && budget > 0; ++*cursor, budget--) {
-        struct row *found[RANDOM_SLOTS * BUCKET_ROWS];
-        unsigned count = 0;
-        struct bucket *at = NULL;
-        do {
-            count += index_bucket(&t->index, *cursor, &at, found + count);
-        } while (at != NULL && count + BUCKET_ROWS <= ARRAY_SIZE(found));
+        struct row *found[WALK_SLOTS];
+        unsigned count = walk_collect(t, *cursor, found);
         for (unsigned i = 0; i < count; i++, budget--) {
             if (!gone(ctx, found[i]->partition))
                 continue;
             struct key key = row_key_view(t, found[i]);
             row_sentence(t, found[i], &key, TABLE_FORGET);
+        }
+    }
+    return *cursor < t->index.buckets;
+}
+
+static void row_shed(struct table *t, struct row *r, table_accept *is_void, void *ctx)
+{
+    struct key key = row_key_view(t, r);
+    struct record record;
+    row_view(t, r, &record);
+    if (t->evicted != NULL && !row_is_marker(r) && !is_void(ctx, &key, &record))
+        hash_filter_add(t->evicted, key.hash);
+    row_sentence(t, r, &key, TABLE_FORGET);
+    t->counted.evictions++;
+}
+
+bool table_shed(struct table *t, uint64_t *cursor, unsigned rows, table_accept *is_void, void *ctx)
+{
+    int64_t budget = t->cache_keepers == 0 && list_empty(&t->releasing) ? rows : 0;
+    for (; *cursor < t->index.buckets && budget > 0; ++*cursor, budget--) {
+        struct row *found[WALK_SLOTS];
+        unsigned count = walk_collect(t, *cursor, found);
+        for (unsigned i = 0; i < count; i++, budget--) {
+            struct row *r = found[i];
+            if ((row_is_marker(r) || (r->flags & RECORD_TOMBSTONE) || (r->meta & ROW_TOLD)) &&
+                chunk_of(r)->generation->state == GENERATION_CACHE)
+                row_shed(t, r, is_void, ctx);
         }
     }
     return *cursor < t->index.buckets;

@@ -1,0 +1,98 @@
+/* Dead rows leave memory, and those that still matter are found in the tier. */
+#include <stdio.h>
+
+#include "store/engine_fixture.h"
+#include "store/engine_limit.h"
+
+#define ROWS 40000
+
+static struct engine_stats pass_a_minute(struct fixture *f)
+{
+    struct engine_stats stats;
+    for (unsigned i = 0; i < 60; i++) {
+        f->now_ms += 1000;
+        turns_and_work(f);
+    }
+    engine_stats(f->e, &stats);
+    return stats;
+}
+
+/* Half of the keys are deleted, and half expire. All are in the partition of "d". */
+static void churn(struct fixture *f)
+{
+    char name[32];
+    for (unsigned i = 0; i < ROWS; i++) {
+        snprintf(name, sizeof(name), "d%u", i);
+        put_value(f, name, slice_str("v"), f->now_ms + 1);
+        if (i % 2 == 0)
+            erase(f, name);
+    }
+}
+
+static int peek(struct fixture *f, const char *name)
+{
+    const struct key key = key_in(SPACE, name);
+    struct record r;
+    return engine_peek(f->e, &key, &r);
+}
+
+static void test_only_void_rows_become_absent(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    const struct key head = key_in(SPACE, "head");
+    const struct record typed = record_make(slice_str("h"), f.now_ms + 1, true);
+    engine_put(f.e, &head, &typed);
+    engine_keep_deleted(f.e, key_in(SPACE, "quorum").partition, 0);
+    erase(&f, "quorum");
+    engine_partition(f.e, key_in(SPACE, "behind").partition)->judge_ms = f.now_ms;
+    put_value(&f, "behind", slice_str("v"), f.now_ms + 1);
+    put_value(&f, "live", slice_str("v"), f.now_ms + 1000000);
+    churn(&f);
+    assert_int_equal(pass_a_minute(&f).records, 1);
+    assert_int_equal(peek(&f, "live"), 0);
+    assert_int_equal(peek(&f, "d0"), ST_NOTFOUND);
+    assert_int_equal(peek(&f, "d1"), ST_NOTFOUND);
+    assert_int_equal(peek(&f, "head"), ST_COLD);
+    assert_int_equal(peek(&f, "quorum"), ST_COLD);
+    assert_int_equal(peek(&f, "behind"), ST_COLD);
+    finish(&f);
+}
+
+static void test_kept_and_unflushed_rows_stay(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    churn(&f);
+    engine_cache_keep(f.e, true);
+    assert_int_equal(pass_a_minute(&f).records, ROWS);
+    erase(&f, "late");
+    engine_cache_keep(f.e, false);
+    assert_int_equal(pass_a_minute(&f).records, 1);
+    assert_int_equal(peek(&f, "late"), 0);
+    finish(&f);
+}
+
+static void test_a_minority_of_dead_rows_causes_no_flush(void **state)
+{
+    struct fixture f;
+    char name[32];
+    start(&f, false);
+    churn(&f);
+    for (unsigned i = 0; i < 2 * ROWS; i++) {
+        snprintf(name, sizeof(name), "l%u", i);
+        put(&f, name, "v");
+    }
+    assert_int_equal(pass_a_minute(&f).flushes, 0);
+    finish(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_only_void_rows_become_absent),
+        cmocka_unit_test(test_kept_and_unflushed_rows_stay),
+        cmocka_unit_test(test_a_minority_of_dead_rows_causes_no_flush),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
