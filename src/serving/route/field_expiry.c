@@ -44,6 +44,7 @@ struct space { /* the due rows of one keyspace in one partition */
     uint32_t incarnation;
     uint16_t place;
     uint64_t due_ms;       /* when to scan */
+    uint64_t from_ms;      /* where to start: all earlier rows are deleted */
     struct buffer orphans; /* a list of rows that may be orphans */
     bool overflowed;       /* some did not fit in that list */
     uint64_t check_all_us; /* the earliest time to act on that */
@@ -135,7 +136,8 @@ static struct space *space_get(struct field_expiry *x, uint32_t incarnation, uin
     struct space *s = map64_get(x->spaces, id);
     if (s == NULL) {
         s = mem_alloc(sizeof(*s));
-        *s = (struct space){.incarnation = incarnation, .place = place, .due_ms = NEVER};
+        *s = (struct space){
+            .incarnation = incarnation, .place = place, .due_ms = NEVER, .from_ms = NEVER};
         map64_put(x->spaces, id, s);
     }
     return s;
@@ -144,6 +146,7 @@ static struct space *space_get(struct field_expiry *x, uint32_t incarnation, uin
 static void space_due_by(struct field_expiry *x, struct space *s, uint64_t ms)
 {
     s->due_ms = min(s->due_ms, ms);
+    s->from_ms = min(s->from_ms, ms);
     x->first_ms = min(x->first_ms, ms);
 }
 
@@ -384,9 +387,12 @@ static void on_scanned(struct engine_scan *scan, int st)
             more = false;
         } else if (due.ms != 0 && due.key.len <= KEY_BYTES_MAX) {
             due_append(&j->list, due);
+            j->space->from_ms = min(j->space->from_ms, due.ms); /* its purge may fail */
             memcpy(j->after, scan->rows[i].key.data, sizeof(j->after));
         }
     }
+    if (st != 0)
+        j->space->from_ms = 0;
     if (st != 0 || j->list.len > 0)
         space_due_by(j->of, j->space, now_ms_at(j->of, j->space->place) + RETRY_MS);
     j->until_ms = more && j->list.len > 0 ? j->until_ms : 0;
@@ -452,6 +458,8 @@ static void job_begin(struct job *j)
     }
     memset(j->after, 0, sizeof(j->after));
     j->after[0] = FIELD_DUE_TAG;
+    bytes_put_be64(j->after + 1, j->until_ms == NEVER ? 0 : s->from_ms);
+    s->from_ms = j->until_ms != 0 ? NEVER : s->from_ms;
 }
 
 static void job_end(struct job *j)
