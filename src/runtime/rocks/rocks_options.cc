@@ -44,6 +44,11 @@ rocksdb_cache_t *rocks_cache_create(size_t bytes)
     return new rocksdb_cache_t{rocksdb::NewLRUCache(bytes, -1, false, FILTERS_AND_INDEXES)};
 }
 
+void rocks_cache_clear(rocksdb_cache_t *cache)
+{
+    cache->rep->EraseUnRefEntries();
+}
+
 /* The manifest has each file's sequence number. By default RocksDB 7 also writes it into the file,
  * and syncs that while it holds the database's mutex. Shards take that mutex for snapshots and
  * statistics, so a slow sync would stop their heartbeats. */

@@ -22,6 +22,8 @@ bool rocks_recovery_enables_deletions(void);
 /* Creates the block cache. Filter and index blocks have priority over data blocks: each read needs
  * several of them, but only one row. */
 rocksdb_cache_t *rocks_cache_create(size_t bytes);
+/* Frees all blocks that are not in use. */
+void rocks_cache_clear(rocksdb_cache_t *cache);
 
 /* Creates the options of ingests, which move their files and do not write to them. */
 rocksdb_ingestexternalfileoptions_t *rocks_ingest_options_create(void);

@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/rocks_options.h"
 #include "rocks/rocks_room.h"
 #include "rocks/tier_rocks.h"
 #include "rocks/tier_rocks_private.h"
@@ -25,6 +26,7 @@
 #define LONG_ROWS_WAIT_MS   10000
 #define COMPACT_BEGIN_MS    500
 #define KEEP_WAIT_STEP_MS   1
+#define STALE_BYTES_MIN     (4u << 20)
 
 struct rocks_bulk { /* struct tier_bulk */
     struct tier_rocks *rocks;
@@ -171,6 +173,18 @@ static void long_rows_wait(const struct rocks_bulk *b)
     atomic_fetch_sub(&r->long_rows.waiters, 1);
 }
 
+/* Blocks of deleted files stay cached until the cache is full. So it is cleared once it holds twice
+ * as much as all files together, uncompressed. */
+static void cache_clear_if_stale(struct tier_rocks *r)
+{
+    uint64_t cached = rocksdb_cache_get_usage(r->cache), raw[2];
+    if (cached < STALE_BYTES_MIN || cached / 2 < rocks_property(r, "rocksdb.total-sst-files-size"))
+        return;
+    rocks_files_sums(r, (const char *const[]){"raw key size=", "raw value size="}, 2, raw);
+    if (cached / 2 > raw[0] + raw[1])
+        rocks_cache_clear(r->cache);
+}
+
 static int bulk_ingest(struct rocks_bulk *b)
 {
     struct tier_rocks *r = b->rocks;
@@ -181,6 +195,7 @@ static int bulk_ingest(struct rocks_bulk *b)
     int st = rocks_ingest(r, (const char *const *)b->files, b->files_count);
     atomic_store(&r->changed, true);
     atomic_store(&r->gets, 0);
+    cache_clear_if_stale(r);
     return st;
 }
 
