@@ -133,6 +133,8 @@ static bool is_hidden(const struct replica *r, const struct record *loser, bool 
 static bool disk_hides(const struct replica *r)
 {
     unsigned holders = 1;
+    if (r->recall.needed)
+        return true;
     if (r->ops->now_us(r->ctx) < r->disk_us + HIDDEN_MS * UINT64_C(1000))
         return false;
     for (unsigned i = 0; i < r->slots && is_few(r, holders); i++)
