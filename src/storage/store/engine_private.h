@@ -173,7 +173,7 @@ struct engine_reclaim {
 struct engine_shed {
     bool running;
     uint64_t deaths;  /* deletes and expiries since the last run began */
-    uint64_t records; /* in the table when the last run ended */
+    uint64_t records; /* the fewest in the table since the last run ended */
     uint64_t due_ms;  /* of the next check */
     uint64_t lsn;     /* the run waits until this is flushed */
     uint64_t cursor;

@@ -18,11 +18,13 @@ static bool is_void(void *ctx, const struct key *key, const struct record *recor
            !record_live(record, judge_ms != 0 ? judge_ms : e->now_ms);
 }
 
-static bool is_due(const struct engine *e)
+static bool is_due(struct engine *e)
 {
     struct table_stats table;
     struct tier_stats tier;
     table_stats(e->table, &table);
+    if (table.records < e->shed.records)
+        e->shed.records = table.records;
     if (e->tier == NULL || e->warm != NULL || table.records < e->shed.records + GROWTH_MIN ||
         e->shed.deaths < table.records / 2)
         return false;

@@ -189,7 +189,6 @@ static void row_shed(struct table *t, struct row *r, table_accept *is_void, void
     if (t->evicted != NULL && !row_is_marker(r) && !is_void(ctx, &key, &record))
         hash_filter_add(t->evicted, key.hash);
     row_sentence(t, r, &key, TABLE_FORGET);
-    t->counted.evictions++;
 }
 
 bool table_shed(struct table *t, uint64_t *cursor, unsigned rows, table_accept *is_void, void *ctx)

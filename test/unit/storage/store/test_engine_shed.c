@@ -87,12 +87,37 @@ static void test_a_minority_of_dead_rows_causes_no_flush(void **state)
     finish(&f);
 }
 
+static void test_runs_again_after_the_table_has_shrunk(void **state)
+{
+    struct fixture f;
+    char name[32];
+    start(&f, false);
+    for (unsigned i = 0; i < ROWS / 2; i++) {
+        snprintf(name, sizeof(name), "l%u", i);
+        put(&f, name, "v");
+    }
+    churn(&f);
+    struct engine_stats stats = pass_a_minute(&f);
+    assert_int_equal(stats.records, ROWS / 2);
+    assert_int_equal(stats.evictions, 0); /* these would say that the cache is too small */
+    engine_drop_keyspace(f.e, SPACE);
+    assert_int_equal(pass_a_minute(&f).records, 0);
+    for (unsigned i = 0; i < ROWS; i++) {
+        snprintf(name, sizeof(name), "d%u", i);
+        const struct key key = key_in(SPACE + 1, name);
+        engine_put(f.e, &key, &(struct record){.flags = RECORD_TOMBSTONE});
+    }
+    assert_int_equal(pass_a_minute(&f).records, 0);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_void_rows_become_absent),
         cmocka_unit_test(test_kept_and_unflushed_rows_stay),
         cmocka_unit_test(test_a_minority_of_dead_rows_causes_no_flush),
+        cmocka_unit_test(test_runs_again_after_the_table_has_shrunk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
