@@ -181,7 +181,7 @@ static void cache_clear_if_stale(struct tier_rocks *r)
     if (cached < STALE_BYTES_MIN || cached / 2 < rocks_property(r, "rocksdb.total-sst-files-size"))
         return;
     rocks_files_sums(r, (const char *const[]){"raw key size=", "raw value size="}, 2, raw);
-    if (cached / 2 > raw[0] + raw[1])
+    if (raw[0] > 0 && cached / 2 > raw[0] + raw[1]) /* 0: unknown */
         rocks_cache_clear(r->cache);
 }
 
@@ -195,7 +195,8 @@ static int bulk_ingest(struct rocks_bulk *b)
     int st = rocks_ingest(r, (const char *const *)b->files, b->files_count);
     atomic_store(&r->changed, true);
     atomic_store(&r->gets, 0);
-    cache_clear_if_stale(r);
+    if (st == 0)
+        cache_clear_if_stale(r);
     return st;
 }
 
