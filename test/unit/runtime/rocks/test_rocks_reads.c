@@ -60,17 +60,22 @@ static void open_tier(struct fixture *f)
     assert_int_equal(tier_rocks_open(&options, error, sizeof(error), &f->tier), 0);
 }
 
-/* All rows are in files, and RocksDB has none of them in its cache. */
-static void start(struct fixture *f)
+static void write_rows(struct fixture *f)
 {
     BUFFER_AUTO struct buffer row = {0}, value = {0};
     struct tier_bulk *bulk;
-    temp_dir_make(f->dir);
-    open_tier(f);
     assert_int_equal(f->tier->ops->bulk(f->tier, &bulk), 0);
     for (unsigned i = 0; i <= ROWS; i++)
         assert_int_equal(f->tier->ops->bulk_add(bulk, row_of(&row, i), value_of(&value, i)), 0);
     assert_int_equal(f->tier->ops->bulk_finish(bulk), 0);
+}
+
+/* All rows are in files, and RocksDB has none of them in its cache. */
+static void start(struct fixture *f)
+{
+    temp_dir_make(f->dir);
+    open_tier(f);
+    write_rows(f);
     f->tier->ops->close(f->tier);
     open_tier(f);
 }
@@ -243,6 +248,27 @@ static void test_short_file(void **state)
     finish(&f);
 }
 
+static void test_blocks_of_deleted_files_leave_the_cache(void **state)
+{
+    struct fixture f;
+    struct tier_stats before, after;
+    BUFFER_AUTO struct buffer first = {0}, end = {0};
+    const struct tier_range all = {row_of(&first, 0), row_of(&end, ROWS + 1)};
+    unsigned rewrites = 0;
+    start(&f);
+    do {
+        assert_true(++rewrites < 12);
+        f.tier->ops->tidy(f.tier, &all);
+        for (unsigned i = 0; i < ROWS; i++)
+            assert_int_equal(get(&f, i, false), 0);
+        f.tier->ops->stats(f.tier, &before);
+        write_rows(&f);
+        f.tier->ops->stats(f.tier, &after);
+    } while (after.cache_bytes > before.cache_bytes / 2);
+    assert_true(rewrites > 2); /* not while most blocks are of live files */
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -250,6 +276,7 @@ int main(void)
         cmocka_unit_test(test_long_read),
         cmocka_unit_test(test_from_disk),
         cmocka_unit_test(test_short_file),
+        cmocka_unit_test(test_blocks_of_deleted_files_leave_the_cache),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
