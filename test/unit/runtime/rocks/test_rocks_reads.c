@@ -248,17 +248,30 @@ static void test_short_file(void **state)
     finish(&f);
 }
 
+static void wait_one_copy(struct fixture *f)
+{
+    BUFFER_AUTO struct buffer first = {0}, end = {0};
+    const struct tier_range all = {row_of(&first, 0), row_of(&end, ROWS + 1)};
+    for (unsigned waited_ms = 0; waited_ms < 120000; waited_ms += 10) {
+        struct tier_stats stats;
+        f->tier->ops->stats(f->tier, &stats);
+        if (stats.disk_bytes < ROWS * VALUE_BYTES * 3 / 2)
+            return;
+        f->tier->ops->tidy(f->tier, &all);
+        usleep(10000);
+    }
+    fail_msg("no compaction has removed the older rows");
+}
+
 static void test_blocks_of_deleted_files_leave_the_cache(void **state)
 {
     struct fixture f;
     struct tier_stats before, after;
-    BUFFER_AUTO struct buffer first = {0}, end = {0};
-    const struct tier_range all = {row_of(&first, 0), row_of(&end, ROWS + 1)};
     unsigned rewrites = 0;
     start(&f);
     do {
         assert_true(++rewrites < 12);
-        f.tier->ops->tidy(f.tier, &all);
+        wait_one_copy(&f);
         for (unsigned i = 0; i < ROWS; i++)
             assert_int_equal(get(&f, i, false), 0);
         f.tier->ops->stats(f.tier, &before);
