@@ -231,8 +231,13 @@ static void on_compared(struct queue_client *a, uint32_t arg, enum queue_outcome
 {
     struct reader *x = reader_of(a);
     x->equal = x->at_head && r != NULL && r->count == KEYS;
-    for (unsigned k = 0; x->equal && k < KEYS; k++)
-        x->equal = x->keys[k].value == queue_number(&r->items[k]);
+    for (unsigned k = 0; x->equal && k < KEYS; k++) {
+        uint32_t value = queue_number(&r->items[k]);
+        x->equal = x->keys[k].value == value;
+        if (!x->equal)
+            world_note(a->scene->sim->world, 0, "reader %u: k%u is %u, but %u in the mirror",
+                       x->index, k, value, x->keys[k].value);
+    }
 }
 
 static void reader_ask(struct queue_client *a)

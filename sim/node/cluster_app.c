@@ -240,6 +240,18 @@ static void clock_keep(struct cluster_host *h)
         (struct cluster_sim_clock){h->node->clock_kept, clock_own_ms(h->p), process_boot(h->p)};
 }
 
+/* A standalone node resumes its clock as clock_start() of src/runtime/run does. A simulated member
+ * starts at its wall clock. */
+static uint64_t clock_start(const struct cluster_host *h)
+{
+    uint64_t wall_ms = process_wall_ms(h->p);
+    uint64_t reserved_ms = hlc_wall_ms(process_identity(h->p)->clock_max);
+    if (h->sim->in[process_id(h->p)] || h->sim->cluster[process_id(h->p)] != 0 ||
+        reserved_ms <= wall_ms + IDENTITY_CLOCK_AHEAD_MS)
+        return wall_ms;
+    return reserved_ms - IDENTITY_CLOCK_AHEAD_MS;
+}
+
 static uint64_t clock_kept_read(const struct cluster_host *h)
 {
     const struct cluster_sim_clock *k = &h->sim->clock[process_id(h->p)];
@@ -313,7 +325,7 @@ static int host_start(struct process *p)
         .field_ttls = process_identity(p)->field_ttls,
         .hash_seed = 5,
         .hlc_floor = process_identity(p)->clock_max == 0 ? 1 : process_identity(p)->clock_max,
-        .now_ms = process_wall_ms(p),
+        .now_ms = clock_start(h),
         .clock_kept = clock_kept_read(h),
     };
     int st = node_create(&node, &h->node);
