@@ -260,6 +260,7 @@ static void on_result(struct cluster *c, uint64_t from, const struct message_clu
         if (m->outcome == OUTCOME_NOT_LEADER) {
             if (m->leader == 0 && c->leader_hint == from)
                 c->leader_hint = 0;
+            p->id += 2; /* that node would drop the same id as a duplicate. Ids stay odd */
             later(c, p);
         } else if (m->outcome == OUTCOME_RESULT &&
                    cluster_result_decode(m->result, &p->result) == 0) {
