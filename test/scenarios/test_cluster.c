@@ -138,6 +138,49 @@ static void test_link_back_comes_later(void **state)
     rig_end(&rig);
 }
 
+/* Starts three nodes. A follower proposes a new keyspace, and the log's leader refuses it once
+ * because it is busy. Returns the follower. */
+static struct cluster *refuse_once(struct cluster_proposal *p)
+{
+    BUFFER_AUTO struct buffer bytes = {0};
+    const struct cluster_command c = {
+        .code = CLUSTER_KEYSPACE_CREATE,
+        .keyspace_create = {.name = slice_str("once"), .mode = RING_STRONG, .replicas = 3}};
+    rig_start(&rig, 5);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    layers_on(&rig, 1);
+    struct net_rates rates = *net_rates(rig.net);
+    rates.loss_permille = 0;
+    net_set_rates(rig.net, &rates);
+    struct cluster *leader = cluster_sim_leader(&rig.sim, partitions)->cluster;
+    struct cluster_host *h = cluster_sim_host(&rig.sim, (unsigned)leader->options.self % 3 + 1);
+    assert_int_equal(cluster_log_leader(h->cluster), leader->options.self);
+    assert_int_equal(leader->inbound_count, 0);
+    leader->inbound_count = CLUSTER_INBOUND_MAX;
+    cluster_command_encode(&bytes, &c);
+    cluster_propose(h->shard, p, buffer_slice(&bytes));
+    process_ready(h->p);
+    for (unsigned ms = 0; ms < 1000 && p->retry_us == 0; ms++)
+        rig_run(&rig, 1);
+    assert_int_not_equal(p->retry_us, 0);
+    leader->inbound_count = 0;
+    return h->cluster;
+}
+
+/* The leader must not drop the second attempt as a duplicate of the first. */
+static void test_refused_command_is_resent(void **state)
+{
+    struct cluster_proposal p = {.done = command_done, .id = 1};
+    refuse_once(&p);
+    rig_run(&rig, 2 * CLUSTER_ASK_US / 1000);
+    assert_int_equal(p.id, 0);
+    assert_int_equal(p.st, 0);
+    assert_int_equal(p.result.st, 0); /* the first attempt has not created the keyspace */
+    rig_end(&rig);
+}
+
 static void test_grow(void **state)
 {
     rig_start(&rig, 3);
@@ -638,6 +681,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_cut_off),
         cmocka_unit_test(test_link_comes_later),
         cmocka_unit_test(test_link_back_comes_later),
+        cmocka_unit_test(test_refused_command_is_resent),
         cmocka_unit_test(test_grow),
         cmocka_unit_test(test_voter_that_never_comes),
         cmocka_unit_test(test_votes_move_to_a_zone_that_is_down),
