@@ -181,6 +181,19 @@ static void test_refused_command_is_resent(void **state)
     rig_end(&rig);
 }
 
+/* A node without a vote would otherwise follow the same stale hints with each later command. */
+static void test_refused_command_drops_the_hint(void **state)
+{
+    struct cluster_proposal p = {.done = command_done, .id = 1};
+    struct cluster *follower = refuse_once(&p);
+    assert_int_not_equal(follower->leader_hint, 0);
+    p.due_us = follower->shard->now_us;
+    cluster_asks_turn(follower);
+    assert_int_equal(p.st, ST_CLOSED);
+    assert_int_equal(follower->leader_hint, 0);
+    rig_end(&rig);
+}
+
 static void test_grow(void **state)
 {
     rig_start(&rig, 3);
@@ -682,6 +695,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_link_comes_later),
         cmocka_unit_test(test_link_back_comes_later),
         cmocka_unit_test(test_refused_command_is_resent),
+        cmocka_unit_test(test_refused_command_drops_the_hint),
         cmocka_unit_test(test_grow),
         cmocka_unit_test(test_voter_that_never_comes),
         cmocka_unit_test(test_votes_move_to_a_zone_that_is_down),

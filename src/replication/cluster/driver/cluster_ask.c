@@ -368,12 +368,14 @@ void cluster_asks_turn(struct cluster *c)
     uint64_t now_us = c->shard->now_us;
     list_foreach_safe (node, spare, &c->waiting) {
         struct cluster_proposal *p = list_entry(node, struct cluster_proposal, link);
-        if (p->asked == 0 && now_us >= p->due_us)
+        if (p->asked == 0 && now_us >= p->due_us) {
+            c->leader_hint = 0; /* two former voters may each name the other as the leader */
             finish(c, p, ST_CLOSED);
-        else if (now_us >= p->due_us)
+        } else if (now_us >= p->due_us) {
             give_up(c, p);
-        else if (p->asked == 0 && now_us >= p->retry_us)
+        } else if (p->asked == 0 && now_us >= p->retry_us) {
             ask(c, p);
+        }
     }
     list_foreach_safe (node, spare, &c->inbound) {
         struct cluster_inbound *in = list_entry(node, struct cluster_inbound, link);
