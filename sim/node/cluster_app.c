@@ -240,16 +240,14 @@ static void clock_keep(struct cluster_host *h)
         (struct cluster_sim_clock){h->node->clock_kept, clock_own_ms(h->p), process_boot(h->p)};
 }
 
-/* A standalone node resumes its clock as clock_start() of src/runtime/run does. A simulated member
- * starts at its wall clock. */
+/* A standalone node resumes its clock as torcd does. A simulated member starts at its wall clock.
+ */
 static uint64_t clock_start(const struct cluster_host *h)
 {
     uint64_t wall_ms = process_wall_ms(h->p);
-    uint64_t reserved_ms = hlc_wall_ms(process_identity(h->p)->clock_max);
-    if (h->sim->in[process_id(h->p)] || h->sim->cluster[process_id(h->p)] != 0 ||
-        reserved_ms <= wall_ms + IDENTITY_CLOCK_AHEAD_MS)
+    if (h->sim->in[process_id(h->p)] || h->sim->cluster[process_id(h->p)] != 0)
         return wall_ms;
-    return reserved_ms - IDENTITY_CLOCK_AHEAD_MS;
+    return identity_clock_resume_ms(process_identity(h->p), wall_ms);
 }
 
 static uint64_t clock_kept_read(const struct cluster_host *h)

@@ -123,15 +123,6 @@ static void tell_emergency(const struct settings *settings)
                   "emergency-login once users can log in");
 }
 
-/* The wall clock, but not before the last run's: what expired then has expired. The reservation
- * tells, as far as it was made ahead. */
-static uint64_t clock_start(const struct server *server)
-{
-    uint64_t last_ms = server->durable ? hlc_wall_ms(server->dir.identity.clock_max) : 0;
-    last_ms = last_ms > IDENTITY_CLOCK_AHEAD_MS ? last_ms - IDENTITY_CLOCK_AHEAD_MS : 0;
-    return last_ms > os_wall_ms() ? last_ms : os_wall_ms();
-}
-
 /* The wall clock less the monotonic one. */
 static int64_t clock_own_ms(void)
 {
@@ -167,7 +158,8 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
                      : floor == 0     ? 1
                                       : floor, /* 0: no reservations */
         .hash_seed = os_random(),
-        .now_ms = clock_start(server),
+        .now_ms = server->durable ? identity_clock_resume_ms(&server->dir.identity, os_wall_ms())
+                                  : os_wall_ms(),
         .actor = server->durable ? 0 : os_random(),
     };
     char boot[IDENTITY_BOOT_BYTES];

@@ -46,6 +46,14 @@ bool identity_actor_fresh(const struct identity *id, const struct identity_past 
     return identity_log(id, past) != IDENTITY_LOG_WHOLE;
 }
 
+uint64_t identity_clock_resume_ms(const struct identity *id, uint64_t wall_ms)
+{
+    uint64_t reserved_ms = hlc_wall_ms(id->clock_max);
+    if (reserved_ms <= wall_ms + IDENTITY_CLOCK_AHEAD_MS)
+        return wall_ms;
+    return reserved_ms - IDENTITY_CLOCK_AHEAD_MS;
+}
+
 uint64_t identity_clock_begin(const struct identity *id, uint64_t now_ms)
 {
     uint64_t ahead_ms = now_ms + IDENTITY_CLOCK_AHEAD_MS;

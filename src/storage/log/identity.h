@@ -88,6 +88,9 @@ enum identity_log {
 };
 enum identity_log identity_log(const struct identity *id, const struct identity_past *past);
 
+/* The time at which a run starts: the wall clock, but not before the time that the last run's
+ * reservation shows it has reached. Keys that had expired by then stay expired. */
+uint64_t identity_clock_resume_ms(const struct identity *id, uint64_t wall_ms);
 /* clock_max for the next run: enough for its first stamps. One that is ahead already (after a
  * crash) is moved on by little, so that quick restarts don't carry the clock away. */
 uint64_t identity_clock_begin(const struct identity *id, uint64_t now_ms);
