@@ -4,6 +4,8 @@
 Each command's recipe (test/lib/recipes.py) runs on three nodes: a small one, one with ten times the keys, and one whose string and
 collections are ten times as long. Ranges have ten elements on all of them. The cost is the CPU time of the threads that run
 commands and read the disk. It is the least of several rounds, since background work and other programs can only add to it.
+Those threads also sweep deleted collections, so a round waits for the sweep. Other background work can outlast a series of rounds,
+so a command above its limit gets further series after a pause, on all three nodes.
 
 A cost that is constant or logarithmic grows about 1 to 1.25 times, a linear one 10 to 12.5 times, and a quadratic one 100 times.
 The limits lie halfway between these on a logarithmic scale: 3.2 and 32 times. The catalog leaves out copying the request and the reply,
@@ -35,8 +37,12 @@ FACTOR = 10
 KEYS = ELEMENTS = 10_000
 STRING_BYTES = 100_000
 REACH = 10
-ROUNDS = 5
+ROUNDS = 5  # in a series
+SERIES_MAX = 3
+PAUSE_S = 2
 REQUESTS_MAX = 100  # in a round: enough to hide the cost of waking the node, and too few to change the size of a key
+# RANDOMKEY chooses at random between a lookup in memory and a search on disk. The least of short rounds would be the luckiest one.
+RANDOMKEY_REQUESTS = 1000
 ROUND_S = 0.03  # of CPU time, at the slowest node
 THREADS = ("(torc-shard)", "(torc-read)")
 LOOK_S = 0.0005
@@ -138,11 +144,27 @@ def exponents(complexity: str, on_collection: bool) -> tuple[int, int]:
 
 def judge(nodes: list[Node], recipe: typing.Any, form: typing.Any, complexity: str) -> tuple[str, list[str]]:
     """Returns a line of figures, and the dimensions in which the cost grows too fast."""
-    for _ in range(2):  # the first run loads the keys
-        slowest_s = max(node.run(recipe, form, 1).recipe_s for node in nodes)
-    requests = max(1, min(REQUESTS_MAX, int(ROUND_S / slowest_s)))
-    rounds = [[node.run(recipe, form, requests) for node in nodes] for _ in range(ROUNDS)]
-    small, *large = [min(samples[n] for samples in rounds) for n in range(len(nodes))]
+    def one_round(requests: int) -> list[Sample]:
+        # An idle sweep would start within the time of the DEL that gives it work. A busy one mostly rests.
+        if form.name != "del":
+            wait_until("the end of the sweep", lambda: not any(node.info("sweep_waiting") for node in nodes))
+        return [node.run(recipe, form, requests) for node in nodes]
+
+    one_round(1)  # loads the keys
+    slowest_s = max(sample.recipe_s for sample in one_round(1))
+    requests = RANDOMKEY_REQUESTS if form.name == "randomkey" else max(1, min(REQUESTS_MAX, int(ROUND_S / slowest_s)))
+    rounds: list[list[Sample]] = []
+    while True:
+        rounds += [one_round(requests) for _ in range(ROUNDS)]
+        line, too_fast = compare(rounds, recipe, form, complexity)
+        if not too_fast or len(rounds) == SERIES_MAX * ROUNDS:
+            return line + (f" ({len(rounds)} rounds)" if len(rounds) > ROUNDS else ""), too_fast
+        time.sleep(PAUSE_S)
+
+
+def compare(rounds: list[list[Sample]], recipe: typing.Any, form: typing.Any, complexity: str) -> tuple[str, list[str]]:
+    """Compares the nodes' cheapest samples. Returns what judge() does."""
+    small, *large = (min(samples) for samples in zip(*rounds))
     line, too_fast = f"{form.text[:44]:44} {small.cpu_s * 1e6:9.1f} us", []
     for dimension, sample, exponent in zip(("keys", "size"), large, exponents(complexity, recipe.on_collections)):
         copies = sample.bytes > math.sqrt(FACTOR) * small.bytes
