@@ -15,6 +15,7 @@ BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose fi
 UNMEASURED = "This run did not measure it."
 INCOMPLETE = "These rows failed or ran out of time"
 QUOTED = "These rows come from the sections that they link to. etcd is the peer with Torc's guarantees."
+QUOTED_PARTS = "cluster", "cluster-queues", "failover"  # see with_quotes()
 Blocks = list[str]  # paragraphs, tables and commands
 Pairs = list[tuple[str, str]]  # the two servers of each ratio
 
@@ -109,8 +110,8 @@ def others_to_last(part: Result) -> Pairs:
 
 
 def shards(part: Result) -> Blocks:
-    return [text(f"""Single nodes with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes. The [headline](#headline) has the
-                 times of one shard. `bench/instructions.py --shards 4` counts instructions instead of time."""),
+    return [text(f"""Single nodes with 1, 4 and 16 shards have {part['keys']:,} values of 100 bytes. The ratios are to one shard under
+                 the same load. `bench/instructions.py --shards 4` counts instructions instead of time."""),
             *costs(part, [(name, first) for first, name in first_to_others(part)], baseline="1")]
 
 
@@ -283,7 +284,7 @@ def similar_jobs(part: Result) -> Blocks:
 
 def cluster_queues(part: Result) -> Blocks:
     return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](develop/queues.md) and in a
-                 default one. All clients connect to one node, which need not be the leader. The others are single servers with
+                 default one. All clients connect to one node, which need not be the leader. The peer is a single server with
                  `appendfsync always`. The logged bytes are those of one node."""),
             *jobs(part)]
 
@@ -368,7 +369,8 @@ def long_commands(part: Result) -> Blocks:
 def edits(part: Result) -> Blocks:
     rows = ([one["title"], one["server"], f"{one['nodes']}", f"{one['short_us']:,.1f}", f"{one['long_us']:,.1f}",
              f"{one['long_us'] / one['short_us']:.1f}"] for one in part["rows"])
-    return [text(f"""One client changes random bits of a bitmap, at depth {part['depth']}. CPU time is that of all nodes for one request.
+    return [text(f"""One client changes random bits of a bitmap, at depth {part['depth']}. CPU time is that of all nodes for one request,
+                 including its share of a new connection for each pipeline.
                  On three nodes Torc runs as one Redis, and the others have two asynchronous replicas."""),
             table(["Request", "Server", "Nodes", "CPU µs, 1 kB", "CPU µs, 12 MB", "Ratio"], rows, labels=2)]
 
@@ -474,8 +476,8 @@ def with_quotes(sections: dict[str, str]) -> str:
     def anchor(name: str) -> str:
         return SECTIONS[name][0].lower().replace(" ", "-").replace("'", "")
 
-    quotes = [quote("Synced writes/s of 200 clients, against etcd", "cluster", "write, 200 clients", "strong", "etcd"),
-              quote("Linearizable reads/s of 200 clients, against etcd", "cluster", "read, 200 clients", "strong", "etcd"),
+    quotes = [quote("Synced writes/s of 200 Redis clients, against etcd with its Go client", "cluster", "write, 200 clients", "strong", "etcd"),
+              quote("Linearizable reads/s of 200 Redis clients, against etcd with its Go client", "cluster", "read, 200 clients", "strong", "etcd"),
               quote("Puts/s through etcd's API and client, against etcd", "cluster", "write, 200 clients", "etcd API", "etcd"),
               quote("BullMQ jobs/s in one partition, against one server", "cluster-queues", "BullMQ, `PARTITIONS 1`", "Torc", "peer"),
               quote("BullMQ jobs/s with spread keys, against one server", "cluster-queues", "BullMQ, spread keys", "Torc", "peer"),
