@@ -1,7 +1,18 @@
 /* Fuzzes what a source sends after PSYNC. A unit consists of whole commands, a unit that is cut
  * short is never taken, and adapting a command stays within its words. The input is also checked
- * as the code of an exported library. */
+ * as the code of an exported library, and scanned as the source's INFO. */
 #include <stdio.h>
+
+/* The modules that scan INFO are included, with their I/O replaced. */
+#define client_call        fake_call
+#define client_call_words  fake_call_words
+#define connection_queue   fake_queue
+#define connection_receive fake_receive
+#define quote_fprintf      fake_fprintf
+#define redis_source_use   fake_use
+#include "transfer/follow/forecast.c"
+#include "transfer/follow/move.c"
+#include "transfer/scan_collections.c"
 
 #include "base/check.h"
 #include "base/hash.h"
@@ -13,6 +24,62 @@
 #define NOW_MS INT64_C(1800000000000)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static struct slice answer; /* to every command */
+
+int fake_receive(struct connection *c, struct failure *f, struct resp_reply *ret_reply)
+{
+    *ret_reply = (struct resp_reply){
+        .type = RESP_REPLY_STRING, .data = mem_zalloc(answer.len + 1), .len = answer.len};
+    memcpy(ret_reply->data, answer.data, answer.len);
+    return 0;
+}
+
+int fake_call(struct client *c, size_t argc, const struct slice *argv, struct failure *f,
+              struct resp_reply *ret_reply)
+{
+    CHECK(memmem(answer.data, answer.len, argv[argc - 1].data, argv[argc - 1].len) != NULL);
+    return fake_receive(NULL, f, ret_reply);
+}
+
+int fake_call_words(struct client *c, struct failure *f, struct resp_reply *ret_reply, size_t argc,
+                    const char *const *argv)
+{
+    return fake_receive(NULL, f, ret_reply);
+}
+
+int fake_use(struct redis_source *s, size_t i, const char *database, struct failure *f)
+{
+    return 0;
+}
+
+void fake_queue(struct connection *c, size_t argc, const struct slice *argv)
+{
+}
+
+void fake_fprintf(FILE *to, const char *format, ...)
+{
+}
+
+static void check_info(struct slice info)
+{
+    static struct redis_source source;
+    static struct args args;
+    static struct move m;
+    struct scan_collections scan = {.from = &(struct scan_from){.client = &source.client}};
+    struct failure failure;
+    uint64_t offset = 0;
+    answer = info;
+    m.source = &source;
+    m.mirror.args = &args;
+    m.receiver.is_connected = true;
+    m.receiver.applied = 100;
+    m.receiver.final = 0;
+    CHECK(forecast_warn(&m.mirror, &source.client, &failure) == 0);
+    CHECK(learn_field_ttls(&scan) == 0);
+    CHECK(ask_offset(&m, &failure, &offset) < 0 || offset >= m.receiver.applied);
+    CHECK(m.receiver.final == 0 || m.receiver.final == offset);
+}
 
 static void check_unit(struct slice unit, struct command_words *words)
 {
@@ -50,6 +117,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct slice snapshot, stream, unit;
     size_t at = 0;
     check_library(slice_make(data, size));
+    check_info(slice_make(data, size));
     for (; at < size && p.stage != PSYNC_STREAM; at++) {
         if (psync_take(&p, slice_make(data + at, 1), &snapshot, &stream) < 0)
             return 0;
