@@ -1,6 +1,8 @@
 /* Commands on keys whatever they hold, as Redis 7.0 answers them. Times to live: expiry.c. */
 #include "base/buffer.h"
+#include "base/mem.h"
 #include "base/number.h"
+#include "base/shared.h"
 #include "base/status.h"
 #include "call/call_collection.h"
 #include "call/db_number.h"
@@ -206,6 +208,25 @@ void cmd_move(struct call *c)
 
 /* --- DUMP, RESTORE --- */
 
+#define DUMP_COPIED_BYTES_MAX (1u << 20)
+
+/* The reply takes over the memory of a long payload, which leaves the buffer empty. A script gets a
+ * copy, because it needs the reply in one piece. */
+static void reply_payload(struct call *c, struct buffer *payload)
+{
+    size_t len = payload->len;
+    if (len <= DUMP_COPIED_BYTES_MAX || c->in_script) {
+        reply_bulk(c, buffer_slice(payload));
+        return;
+    }
+    struct shared_bytes *block = mem_realloc(payload->data, sizeof(*block) + len);
+    *payload = (struct buffer){0};
+    memmove(block->data, block, len); /* makes room for the block's header */
+    *block = (struct shared_bytes){.refs = 1, .len = len};
+    reply_write_bulk_shared(c->reply, slice_make(block->data, len), block);
+    shared_unref(block);
+}
+
 static void dump_collection(struct call *c, const struct record *record)
 {
     OPEN_KEY_AUTO struct open_key k = {0};
@@ -216,7 +237,7 @@ static void dump_collection(struct call *c, const struct record *record)
         return;
     uint64_t most = call_reply_bytes_max(c);
     if (dump_encode_collection(&out, &k.collection, most))
-        reply_bulk(c, buffer_slice(&out));
+        reply_payload(c, &out);
     else
         call_refuse(
             c, REFUSAL_DUMP_BYTES, "ERR The payload would be longer than %u MiB%s. Use torc export",
