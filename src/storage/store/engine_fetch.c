@@ -61,6 +61,7 @@ static void fetch_free(struct fetch *f)
     if (!f->cancelled)
         map_remove(f->engine->fetches, fetch_name(f));
     f->engine->fetches_open--;
+    f->engine->fetches_ahead -= f->ahead;
     buffer_free(&f->row);
     buffer_free(&f->value);
     free(f);
@@ -231,6 +232,7 @@ static void fetch(struct engine *e, const struct key *key, struct engine_wait *w
         f->key.bytes = slice_make(f->row.data + ROW_KEY_PREFIX_BYTES, key->bytes.len);
         map_put(e->fetches, fetch_name(f), f);
         e->fetches_open++;
+        e->fetches_ahead += ahead;
         list_push_back(&e->fetches_waiting, &f->link);
     }
     if (!ahead) /* a long value is not read for a command that has not asked yet */
@@ -252,7 +254,12 @@ void engine_fetch_ahead(struct engine *e, const struct key *key, struct engine_w
 
 bool engine_reads_ahead(const struct engine *e)
 {
-    return e->fetches_open < ENGINE_FETCHES_MAX && e->now_ms >= e->ahead_from_ms;
+    return e->fetches_ahead < ENGINE_FETCHES_MAX && e->now_ms >= e->ahead_from_ms;
+}
+
+bool engine_fetches_much(const struct engine *e)
+{
+    return e->fetches_open >= ENGINE_FETCHES_MAX || e->now_ms < e->ahead_from_ms;
 }
 
 void engine_fetch_cancel(struct engine *e, struct engine_wait *wait)

@@ -265,7 +265,7 @@ struct engine {
     struct map *fetches; /* by keyspace and key: those that may fill */
     struct list_head fetches_waiting;
     unsigned fetches_running;
-    size_t fetches_open;
+    size_t fetches_open, fetches_ahead;
     uint64_t ahead_from_ms;    /* nothing is read ahead before this time */
     bool met_long_row;         /* atomic: read threads skip the fetches ahead that are queued */
     uint64_t load_bytes_max;   /* engine_limit_loads(); 0: no limit */

@@ -705,7 +705,7 @@ static bool waits_for_memory(struct serve_item *i, const struct machine_quorum *
     if (command->write && !machine_quorum_builds(command) &&
         !(command->command->flags & CMD_SIBLINGS))
         return false;
-    bool long_rows = budget_fills_quarter(budget, BUDGET_LOADED) || !engine_reads_ahead(e);
+    bool long_rows = budget_fills_quarter(budget, BUDGET_LOADED) || engine_fetches_much(e);
     bool wary = command->write || long_rows || budget_is_tight(budget);
     if (wary && command->key_count == 1 && i->rounds < UNREAD_ROUNDS) {
         i->rows.done = on_rows;

@@ -227,6 +227,11 @@ bool engine_reads_ahead(const struct engine *e)
     return true;
 }
 
+bool engine_fetches_much(const struct engine *e)
+{
+    return false;
+}
+
 void engine_fetch_ahead(struct engine *e, const struct key *key, struct engine_wait *wait)
 {
     engine_fetch(e, key, wait);

@@ -1,6 +1,7 @@
 /* Fetches from the tier: shared, bounded, cancelled by writes. */
 #include <stdio.h>
 
+#include "store/engine_ahead.h"
 #include "store/engine_fixture.h"
 
 static void cold_key(struct fixture *f, const char *name, const char *value)
@@ -91,7 +92,7 @@ static void test_put_overtakes_fetch(void **state)
 static void test_many_fetches_wait(void **state)
 {
     struct fixture f;
-    static struct waiter w[ENGINE_FETCHES_MAX * 2];
+    static struct waiter w[ENGINE_FETCHES_MAX * 3];
     memset(w, 0, sizeof(w));
     start(&f, false);
     cold_key(&f, "a", "1");
@@ -100,12 +101,20 @@ static void test_many_fetches_wait(void **state)
         snprintf(name, sizeof(name), "a%zu", i);
         struct key key = key_in(SPACE, name);
         w[i].wait.done = woken;
-        engine_fetch(f.e, &key, &w[i].wait);
+        assert_true(engine_reads_ahead(f.e)); /* only fetches ahead count for it */
+        assert_int_equal(engine_fetches_much(f.e), i >= ENGINE_FETCHES_MAX);
+        if (i < ARRAY_SIZE(w) - ENGINE_FETCHES_MAX)
+            engine_fetch(f.e, &key, &w[i].wait);
+        else
+            engine_fetch_ahead(f.e, &key, &w[i].wait);
     }
+    assert_false(engine_reads_ahead(f.e));
     assert_int_equal(work_later_pending(&f.later), ENGINE_FETCHES_MAX);
     work_later_all(&f.later);
     for (size_t i = 0; i < ARRAY_SIZE(w); i++)
         assert_int_equal(w[i].calls, 1);
+    assert_true(engine_reads_ahead(f.e));
+    assert_false(engine_fetches_much(f.e));
     finish(&f);
 }
 
