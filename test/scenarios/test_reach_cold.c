@@ -1,7 +1,10 @@
 /* Reads and scripts that discover at run time which rows they need. Cold rows are fetched at the
  * leader, at a replica that serves a local read, and for a transaction. */
 #include "call/call.h"
+#include "command/upkeep/sweep.h"
+#include "node/sizes.h"
 #include "reach_rig.h"
+#include "store/engine_ahead.h"
 
 #define LINKS 12
 #define ROWS  1000
@@ -234,6 +237,58 @@ static void test_cold(void **state)
     rig_end(&rig);
 }
 
+static void limit_cache(struct host *h, unsigned db, uint64_t bytes)
+{
+    const struct cluster_keyspace *k = cluster_view_db(h->on.shard->view, db);
+    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_MAXSIZE,
+                                             .maxsize = {.keyspace = k->id,
+                                                         .epoch = k->epoch,
+                                                         .bytes = bytes,
+                                                         .policy = SIZE_ALLKEYS_LRU}});
+    h->on.node->keyspaces.limit[db] = (struct size_limit){bytes, SIZE_ALLKEYS_LRU};
+    h->on.node->keyspaces.limited |= UINT64_C(1) << db;
+    host_view(h);
+    process_ready(h->on.p);
+}
+
+/* A lowered limit makes hundreds of cold keys due at once. Their reads don't fill the queue. */
+static void test_cold_cache_shrinks_in_batches(void **state)
+{
+    enum { DB = 1, LIMIT_BYTES = 10000, STEP_US = 20, WAIT_US = 30000000 };
+    rig.often_flush = true;
+    rig.small_cache = 1;
+    rig_start(&rig, 6, 1, 1);
+    rig_leaders(&rig);
+    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
+                                             .feature = {.feature = WIRE_FEATURE_MAXSIZE}});
+    struct host *h = host_of(&rig, 1);
+    struct client *c = client_connect(&rig, 1);
+    sweep_install(h->fronts);
+    client_expect(c, "SELECT 1", "+OK\r\n");
+    client_expect(c, "EVAL \"for i = 1,2000 do redis.call('SET','{t}'..i,i) end\" 0", "$-1\r\n");
+    client_expect(c, "SELECT 0", "+OK\r\n");
+    limit_cache(h, DB, 100 * LIMIT_BYTES);
+    push_out(c);
+    push_out(c); /* one pass leaves some rows in memory */
+    process_tier_cached(h->on.p, 0);
+    assert_true(sizes_of(h->on.node, DB).bytes > 10 * LIMIT_BYTES);
+
+    struct engine_stats before, after;
+    engine_stats(h->on.engine, &before);
+    limit_cache(h, DB, LIMIT_BYTES);
+    for (unsigned us = 0; sizes_of(h->on.node, DB).bytes > LIMIT_BYTES; us += STEP_US) {
+        assert_true(us < WAIT_US);
+        rig_run(&rig, STEP_US);
+        assert_false(engine_fetches_much(h->on.engine));
+    }
+    rig_run(&rig, 1000000);
+    assert_in_range(sizes_of(h->on.node, DB).bytes, LIMIT_BYTES * 3 / 4, LIMIT_BYTES);
+    engine_stats(h->on.engine, &after);
+    assert_true(after.tier_reads_background - before.tier_reads_background >= ROWS);
+    client_free(c);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -243,6 +298,7 @@ int main(void)
         cmocka_unit_test(test_transactions_count_once),
         cmocka_unit_test(test_rows_found_on_the_way),
         cmocka_unit_test(test_cold),
+        cmocka_unit_test(test_cold_cache_shrinks_in_batches),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -153,13 +153,18 @@ bool eviction_is_ready(const struct eviction *x)
         return false;
     bool may_move =
         x->hand.at < x->of->count ? !victims_are_many(&x->victims) : x->victims.bytes == 0;
-    return x->has_page || (x->due_bytes > 0 && x->rows_left > 0 && !x->hand.waits && may_move);
+    return victims_can_load(&x->victims) || x->has_page ||
+           (x->due_bytes > 0 && x->rows_left > 0 && !x->hand.waits && may_move);
 }
 
 void eviction_step(struct eviction *x)
 {
     const struct weighed *w = x->of;
     struct engine *e = w->shard->engine;
+    if (victims_can_load(&x->victims)) {
+        victims_load(&x->victims);
+        return;
+    }
     if (x->hand.at == w->count) {
         lap_end(x);
         return;
@@ -197,8 +202,10 @@ void eviction_round(struct eviction *x, struct sizes_pace pace, struct weight_to
             choose_cutoff(x);
     }
     x->due_bytes = 0;
-    if (pace.bytes == 0 || led.keys == 0 || !victims_may_go(x->of))
+    if (pace.bytes == 0 || led.keys == 0 || !victims_may_go(x->of)) {
+        victims_spare_cold(&x->victims);
         return;
+    }
     x->mean_bytes = led.bytes / led.keys + 1;
     x->rows_left =
         (int64_t)(ROUND_ROWS + share(pace.bytes, pace, led) / x->mean_bytes * VICTIM_ROWS);

@@ -7,16 +7,15 @@
 #include "cluster/view/cluster_view.h"
 #include "command/pubsub/notices.h"
 #include "machine/machine_writes.h"
-#include "store/cold_rows.h"
 
 #define MEMORY_BYTES_MAX (512u << 10)
+#define BATCH_KEYS       32
 #define WAIT_US          5000000
 
 struct victim {
     struct list_node link;
     struct victims *all;
     struct group_proposal proposal;
-    struct cold_rows row;
     struct engine_row_weight weight;
     uint64_t since_us;
     uint64_t version; /* of the keyspaces and their limits */
@@ -49,7 +48,6 @@ static void victim_free(struct victim *v)
 static void victim_cancel(struct victim *v)
 {
     group_cancel(&v->proposal);
-    cold_rows_cancel(&v->row, v->all->of->shard->engine);
     victim_free(v);
 }
 
@@ -69,16 +67,13 @@ static void announce(const struct victim *v, uint64_t turn)
 
 /* --- on a standalone node --- */
 
-static void on_loaded(struct cold_rows *row, int st)
+static void delete_alone(struct victim *v)
 {
-    struct victim *v = container_of(row, struct victim, row);
     const struct weighed *w = v->all->of;
     const struct key header = key_for_header(&v->key);
     struct shard *s = w->shard;
     struct record record;
-    if (st == 0 && v->version == node_keyspaces_version(s->node) && victims_may_go(w) &&
-        weighed_group(w, v->at) == NULL && weighed_leads(w, v->at) &&
-        shard_may_write(s, v->key.bytes.len) == 0 &&
+    if (shard_may_write(s, v->key.bytes.len) == 0 &&
         engine_look(s->engine, &header, &record) == 0 && record_live(&record, s->now_ms) &&
         (record.stamp == v->weight.stamp || PLANTED(evict_ignores_stamp))) {
         call_touch(&(struct call){.node = s->node, .shard = s, .front = w->front}, &v->key);
@@ -86,13 +81,6 @@ static void on_loaded(struct cold_rows *row, int st)
         announce(v, s->turn);
     }
     victim_free(v);
-}
-
-static void delete_alone(struct victim *v)
-{
-    const struct key header = key_for_header(&v->key);
-    if (!cold_rows_ask(&v->row, v->all->of->shard->engine, &header))
-        on_loaded(&v->row, 0);
 }
 
 /* --- in a cluster --- */
@@ -143,6 +131,69 @@ static void propose(struct victim *v, struct group *g)
 
 /* --- all of them --- */
 
+static bool is_still_due(const struct victim *v)
+{
+    const struct weighed *w = v->all->of;
+    return v->version == node_keyspaces_version(w->shard->node) && victims_may_go(w) &&
+           weighed_leads(w, v->at);
+}
+
+static void move_to(struct list_head *list, struct victim *v)
+{
+    list_remove(&v->link);
+    list_push_back(list, &v->link);
+}
+
+static void victim_delete(struct victim *v)
+{
+    const struct weighed *w = v->all->of;
+    struct group *g = weighed_group(w, v->at);
+    v->since_us = w->shard->now_us;
+    move_to(&v->all->pending, v);
+    if (g != NULL)
+        propose(v, g);
+    else
+        delete_alone(v);
+}
+
+static bool is_cold(const struct victim *v)
+{
+    const struct key header = key_for_header(&v->key);
+    struct record record;
+    return engine_peek(v->all->of->shard->engine, &header, &record) == ST_COLD;
+}
+
+static void on_loaded(struct cold_rows *headers, int st)
+{
+    struct victims *all = container_of(headers, struct victims, headers);
+    list_foreach_safe (node, spare, &all->loading) {
+        struct victim *v = list_entry(node, struct victim, link);
+        if (is_still_due(v) && (st == 0 || !is_cold(v)))
+            victim_delete(v);
+        else
+            victim_free(v);
+    }
+}
+
+bool victims_can_load(const struct victims *all)
+{
+    return !list_empty(&all->cold) && all->headers.left == 0;
+}
+
+void victims_load(struct victims *all)
+{
+    CHECK(list_empty(&all->loading));
+    for (unsigned n = 0; n < BATCH_KEYS && !list_empty(&all->cold); n++) {
+        struct victim *v = list_entry(list_first(&all->cold), struct victim, link);
+        const struct key header = key_for_header(&v->key);
+        move_to(&all->loading, v);
+        if (is_still_due(v))
+            cold_rows_ask(&all->headers, all->of->shard->engine, &header);
+    }
+    if (all->headers.left == 0)
+        on_loaded(&all->headers, 0);
+}
+
 void victims_add(struct victims *all, unsigned i, struct slice key, struct engine_row_weight weight)
 {
     const struct weighed *w = all->of;
@@ -150,11 +201,9 @@ void victims_add(struct victims *all, unsigned i, struct slice key, struct engin
         return;
     if (node_disk_short(w->shard->node))
         node_ask_reserve(w->shard->node);
-    struct group *g = weighed_group(w, i);
     struct victim *v = mem_alloc(sizeof(*v) + key.len);
     *v = (struct victim){.all = all,
                          .proposal.done = on_applied,
-                         .row.done = on_loaded,
                          .weight = weight,
                          .since_us = w->shard->now_us,
                          .version = node_keyspaces_version(w->shard->node),
@@ -166,13 +215,11 @@ void victims_add(struct victims *all, unsigned i, struct slice key, struct engin
     if (key.len > 0)
         memcpy(v->name, key.data, key.len);
     list_node_init(&v->proposal.link);
-    list_push_back(&all->pending, &v->link);
+    list_push_back(&all->cold, &v->link);
     all->bytes += weight.bytes;
     all->memory_bytes += sizeof(*v) + key.len;
-    if (g != NULL)
-        propose(v, g);
-    else
-        delete_alone(v);
+    if (!is_cold(v))
+        victim_delete(v);
 }
 
 bool victims_are_many(const struct victims *all)
@@ -180,9 +227,9 @@ bool victims_are_many(const struct victims *all)
     return all->memory_bytes > MEMORY_BYTES_MAX;
 }
 
-static void cancel_until(struct victims *all, uint64_t now_us)
+static void cancel_until(struct list_head *list, uint64_t now_us)
 {
-    list_foreach_safe (node, spare, &all->pending) {
+    list_foreach_safe (node, spare, list) {
         struct victim *v = list_entry(node, struct victim, link);
         if (now_us < v->since_us + WAIT_US)
             break;
@@ -190,20 +237,31 @@ static void cancel_until(struct victims *all, uint64_t now_us)
     }
 }
 
+void victims_spare_cold(struct victims *all)
+{
+    cancel_until(&all->cold, UINT64_MAX);
+}
+
 void victims_give_up(struct victims *all)
 {
-    cancel_until(all, all->of->shard->now_us);
+    cancel_until(&all->cold, all->of->shard->now_us);
+    cancel_until(&all->pending, all->of->shard->now_us);
 }
 
 void victims_init(struct victims *all, const struct weighed *w)
 {
-    *all = (struct victims){.of = w};
+    *all = (struct victims){.of = w, .headers.done = on_loaded};
+    list_init(&all->cold);
+    list_init(&all->loading);
     list_init(&all->pending);
 }
 
 void victims_done(struct victims *all)
 {
-    cancel_until(all, UINT64_MAX);
+    cold_rows_cancel(&all->headers, all->of->shard->engine);
+    victims_spare_cold(all);
+    cancel_until(&all->loading, UINT64_MAX);
+    cancel_until(&all->pending, UINT64_MAX);
     buffer_free(&all->command);
     notices_free(&all->notices);
 }
