@@ -32,7 +32,8 @@ static enum obstacle obstacle_of(const struct node *node, unsigned db, uint64_t 
     const struct keyspace_size size = sizes_of(node, db);
     if (size_limit_is_full(limit, size.bytes, size.evictable_bytes))
         return OBSTACLE_FULL;
-    return size.fresh_bytes > limit.bytes * LAG_PERCENT / 100 ? OBSTACLE_LAG : OBSTACLE_NONE;
+    uint64_t most = limit.bytes * LAG_PERCENT / 100 + size.inherited_bytes;
+    return size.fresh_bytes > most ? OBSTACLE_LAG : OBSTACLE_NONE;
 }
 
 static bool reserve_is_spent(const struct node *node, unsigned db)

@@ -29,11 +29,12 @@ struct space {
     /* Atomics, which are read without the lock. */
     uint64_t incarnation, evictions, evictions_here, known;
     uint64_t kept_bytes, evictable_bytes; /* together the size */
-    uint64_t fresh_bytes, grown_bytes;
+    uint64_t fresh_bytes, grown_bytes, inherited_bytes;
     uint64_t wanted_until_us, asks_until_us; /* by any node; by this one */
 
     struct part *parts;    /* one for a home, else by partition; NULL: it is not measured */
     uint64_t lowest_bytes; /* known since it became full; 0: none */
+    uint64_t found_bytes;  /* to be inherited, as far as they are an excess */
     unsigned count;
     uint64_t round; /* this and `limit`: what `pace` is for */
     struct size_limit limit;
@@ -87,6 +88,7 @@ struct keyspace_size sizes_of(const struct node *node, unsigned db)
         return size;
     size.known = get(&s->known);
     size.fresh_bytes = get(&s->fresh_bytes);
+    size.inherited_bytes = get(&s->inherited_bytes);
     size.grown_bytes = get(&s->grown_bytes);
     size.evictable_bytes = get(&s->evictable_bytes);
     size.bytes = size.evictable_bytes + get(&s->kept_bytes);
@@ -119,7 +121,8 @@ static void clear(struct space *s)
     set(&s->kept_bytes, 0);
     set(&s->fresh_bytes, 0);
     set(&s->grown_bytes, 0);
-    s->lowest_bytes = 0;
+    set(&s->inherited_bytes, 0);
+    s->lowest_bytes = s->found_bytes = 0;
     set(&s->evictable_bytes, 0);
     free(s->parts);
     s->parts = NULL;
@@ -198,6 +201,7 @@ static void hear_part(struct space *s, struct reader *r, struct part heard, uint
     if (late_us > LATE_US && lowest_bytes > sure_bytes)
         lowest_bytes = sure_bytes;
     heard.granted_bytes = heard.bytes - lowest_bytes;
+    s->found_bytes += p->term == 0 ? heard.bytes : 0;
     *p = heard;
 }
 
@@ -241,6 +245,20 @@ static uint64_t ungranted(const struct space *s, const struct part *p)
     return evictable(s, p) > p->granted_bytes ? evictable(s, p) - p->granted_bytes : 0;
 }
 
+static uint64_t less(uint64_t a, uint64_t b)
+{
+    return a > b ? a - b : 0;
+}
+
+static void inherit(struct space *s, uint64_t bytes)
+{
+    uint64_t fall = less(s->kept_bytes + s->evictable_bytes, bytes);
+    uint64_t left = less(s->inherited_bytes + s->found_bytes, fall / 2);
+    uint64_t excess = less(bytes, s->limit.bytes);
+    set(&s->inherited_bytes, excess < left ? excess : left);
+    s->found_bytes = 0;
+}
+
 static void publish(struct space *s, uint64_t now_us)
 {
     uint64_t bytes = 0, evictable_bytes = 0, fresh_bytes = 0;
@@ -256,6 +274,7 @@ static void publish(struct space *s, uint64_t now_us)
     else if (s->lowest_bytes == 0 ? known : bytes < s->lowest_bytes)
         s->lowest_bytes = bytes;
     set(&s->grown_bytes, s->lowest_bytes != 0 ? bytes - s->lowest_bytes : 0);
+    inherit(s, bytes);
     set(&s->fresh_bytes, fresh_bytes);
     set(&s->kept_bytes, bytes - evictable_bytes);
     set(&s->evictable_bytes, evictable_bytes);
@@ -298,6 +317,10 @@ struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)
     const struct size_limit limit = node->keyspaces.limit[db];
     struct space *s = lock(node, db);
     follow_incarnation(node, db, s);
+    if (!size_limit_evicts(s->limit))
+        s->found_bytes += s->kept_bytes;
+    else
+        s->found_bytes += less(s->limit.bytes, limit.bytes);
     if (now_us / SIZES_ROUND_US > s->round || !size_limit_equal(limit, s->limit)) {
         s->round = now_us / SIZES_ROUND_US;
         s->limit = limit;

@@ -11,6 +11,9 @@
  * The reports are of different moments, so a key that moves may be in two of them. Eviction
  * therefore adds each partition's lowest size of the last rounds, which have a moment in common.
  *
+ * An excess that a new limit or a first count finds is inherited: writers did not cause it, and do
+ * not wait for it. It falls by half of what the size falls, so writers get the other half.
+ *
  * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
  *
  *   u8 format 9 | u8 db | u32 incarnation | u8 1: count it | u64 evictions since the last report
@@ -32,6 +35,7 @@ struct keyspace_size {
     uint64_t bytes;
     uint64_t evictable_bytes; /* by its policy */
     uint64_t fresh_bytes;     /* the part of `bytes` that eviction goes by */
+    uint64_t inherited_bytes; /* see above */
     uint64_t grown_bytes;     /* above its lowest size since it became full */
     uint64_t evictions;       /* on all nodes, as heard since this node's start */
     uint64_t evictions_here;  /* those by this node */

@@ -30,6 +30,7 @@ static void test_writers_wait_for_eviction(void **state)
                                          "EVAL \"return redis.call('SET', 'k', 'v')\" 0"};
     assert_true(
         contains(ask(client, "KEYSPACE ALTER 0 MAXSIZE 1000 POLICY allkeys-lru FORCE"), "+OK"));
+    report(0);
     for (size_t i = 0; i < ARRAY_SIZE(writes); i++) {
         report(1251);
         fake_expect(client, "GET a\r\nDEL a\r\nSELECT 1\r\nSET a v\r\nSELECT 0\r\n",
@@ -51,6 +52,7 @@ static void test_other_writers_while_eviction_lags(void **state)
 {
     ask(client,
         "KEYSPACE ALTER 0 MAXSIZE 1000 POLICY allkeys-lru FORCE\r\nSESSION NEW\r\nSELECT 1");
+    report(0);
     report(2000);
     assert_true(contains(
         ask(client, "EVAL \"redis.call('SELECT', 0) redis.call('SET', 'k', 'v')\" 0"), "-OOM"));
@@ -60,6 +62,31 @@ static void test_other_writers_while_eviction_lags(void **state)
     after(SIZES_FRESH_US); /* nothing is evicted by an old report, so nobody waits for that */
     sizes_round(node->node, 0, node->mono_us);
     fake_expect(client, "REQ 1 INCR n\r\n", ":1\r\n");
+}
+
+static void expect_writes_up_to(uint64_t bytes)
+{
+    report(bytes);
+    fake_expect(client, "SET k v\r\n", "+OK\r\n");
+    report(bytes + 1);
+    assert_int_equal(ask(client, "SET k v").len, 0);
+    report(bytes);
+    assert_true(contains(after(STEP_US), "+OK"));
+}
+
+static void test_writers_go_on_while_a_cache_shrinks(void **state)
+{
+    ask(client, "KEYSPACE ALTER 0 MAXSIZE 1000 POLICY allkeys-lru FORCE");
+    sizes_round(node->node, 0, node->mono_us);
+    report(9000);
+    expect_writes_up_to(9250);
+    report(9050); /* they get half of what is freed */
+    expect_writes_up_to(9150);
+    report(1000);
+    expect_writes_up_to(1250);
+    report(1050);
+    ask(client, "KEYSPACE ALTER 0 MAXSIZE 400 FORCE");
+    expect_writes_up_to(1100);
 }
 
 static void test_moves_have_a_bounded_reserve(void **state)
@@ -101,6 +128,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_other_writers_while_eviction_lags, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_writers_go_on_while_a_cache_shrinks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_moves_have_a_bounded_reserve, setup, teardown),
         cmocka_unit_test_setup_teardown(test_writers_wait_for_eviction, setup, teardown),
         cmocka_unit_test_setup_teardown(test_writers_wait_for_eviction, setup_sharded, teardown),
