@@ -2,7 +2,9 @@
 
 #include "base/planted.h"
 #include "base/status.h"
+#include "call/deferred.h"
 #include "machine/machine_private.h"
+#include "types/draft_pool.h"
 
 /* --- row access, standalone or in a group --- */
 
@@ -120,11 +122,13 @@ static void erase_nodes(const struct rows *rows, const struct sweep_step *step)
 {
     uint8_t bytes[NODES_KEY_BYTES];
     size_t count = step->argument.len / SWEEP_NUMBER_BYTES;
+    struct draft_pool *pool = rows->shard->deferred != NULL ? deferred_pool(rows->shard) : NULL;
     for (size_t i = 0; i < count; i++) {
         uint64_t number = bytes_get_be64(step->argument.data + i * SWEEP_NUMBER_BYTES);
         const struct key key =
             sweep_node_key(rows->shard, &step->object, nodes_key(bytes, step->object.id, number));
         erase(rows, &key);
+        draft_pool_forget(pool, bytes_get_u64(step->object.id) + number);
     }
     metrics_add(&rows->shard->node->metrics[rows->shard->id].sweep_nodes, count);
 }

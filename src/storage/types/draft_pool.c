@@ -135,10 +135,18 @@ void draft_pool_give(struct draft_pool *pool, uint64_t name, struct draft *draft
         return;
     }
     retire(pool, vacate(pool, name));
+    draft->name = name;
     pool->slots[name & pool->mask] = draft;
     pool->bytes += bytes_of(draft);
     while (pool->bytes > pool->bytes_max)
         retire(pool, vacate(pool, pool->hand++));
+}
+
+void draft_pool_forget(struct draft_pool *pool, uint64_t name)
+{
+    const struct draft *draft = pool != NULL ? pool->slots[name & pool->mask] : NULL;
+    if (draft != NULL && draft->name == name)
+        retire(pool, vacate(pool, name));
 }
 
 struct buffer draft_pool_take_buffer(struct draft_pool *pool)

@@ -12,6 +12,7 @@
 struct draft {
     struct buffer value; /* as in the node's row */
     struct child_index index;
+    uint64_t name; /* while it is cached */
 
     /* The rest belongs to drafts.c. */
     uint64_t number;
@@ -26,11 +27,14 @@ void draft_pool_free(struct draft_pool *pool);
 
 /* Returns an empty draft with room for `bytes`, and for a few edits. */
 struct draft *draft_pool_take(struct draft_pool *pool, size_t bytes);
-/* Returns a draft with these bytes, and with their index if it is cached. `name` is a hash of the
- * node's key. Returns NULL if the node is not worth an index, since the cache is full. */
+/* Returns a draft with these bytes, and with their index if it is cached. `name` is the first eight
+ * bytes of the object id plus the node's number. Returns NULL if the node is not worth an index,
+ * since the cache is full. */
 struct draft *draft_pool_take_inner(struct draft_pool *pool, uint64_t name, struct slice value);
 void draft_pool_prefetch(const struct draft_pool *pool, uint64_t name);
 void draft_pool_give(struct draft_pool *pool, uint64_t name, struct draft *draft);
+/* Frees the memory of a deleted node's draft, if it is cached. */
+void draft_pool_forget(struct draft_pool *pool, uint64_t name);
 
 /* Frees a large draft's unused room. Limits count only the length of drafts. */
 void draft_shrink(struct draft *draft);
