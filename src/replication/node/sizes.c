@@ -317,10 +317,8 @@ struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)
     const struct size_limit limit = node->keyspaces.limit[db];
     struct space *s = lock(node, db);
     follow_incarnation(node, db, s);
-    if (!size_limit_evicts(s->limit))
-        s->found_bytes += s->kept_bytes;
-    else
-        s->found_bytes += less(s->limit.bytes, limit.bytes);
+    if (!size_limit_evicts(s->limit) || limit.bytes < s->limit.bytes)
+        s->found_bytes += s->kept_bytes + s->evictable_bytes;
     if (now_us / SIZES_ROUND_US > s->round || !size_limit_equal(limit, s->limit)) {
         s->round = now_us / SIZES_ROUND_US;
         s->limit = limit;

@@ -11,8 +11,9 @@
  * The reports are of different moments, so a key that moves may be in two of them. Eviction
  * therefore adds each partition's lowest size of the last rounds, which have a moment in common.
  *
- * An excess that a new limit or a first count finds is inherited: writers did not cause it, and do
- * not wait for it. It falls by half of what the size falls, so writers get the other half.
+ * An excess that a new or lower limit or a first count finds is inherited: writers did not cause
+ * it, and do not wait for it. It falls by half of what the size falls, so they can't refill all
+ * that is freed.
  *
  * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
  *

@@ -86,7 +86,7 @@ static void test_writers_go_on_while_a_cache_shrinks(void **state)
     expect_writes_up_to(1250);
     report(1050);
     ask(client, "KEYSPACE ALTER 0 MAXSIZE 400 FORCE");
-    expect_writes_up_to(1100);
+    expect_writes_up_to(1150);
 }
 
 static void test_moves_have_a_bounded_reserve(void **state)
