@@ -9,6 +9,7 @@
 #include <utility>
 
 #include <pthread.h>
+#include <unistd.h>
 
 #include <rocksdb/db.h>
 #include <rocksdb/sst_file_reader.h>
@@ -189,10 +190,11 @@ bool bury(file &f)
 }
 
 /* Compacts the table of that number, or those that may refer to the blob file. A forced compaction
- * goes through all levels, so a table above the last one is only suggested. Returns false on an
- * error. */
-bool rewrite(uint64_t number, bool blob, const std::vector<table> &tables)
+ * goes through all levels, so a table above the last one is only suggested. If `quick`, tables
+ * that have been compacted meanwhile are skipped. Returns false after that, or on an error. */
+bool rewrite(uint64_t number, bool blob, bool quick, const std::vector<table> &tables)
 {
+    bool skipped = false;
     char *error = nullptr;
     for (const table &t : tables) {
         bool refers = t.oldest_blob_file_number != 0 && t.oldest_blob_file_number <= number;
@@ -200,13 +202,17 @@ bool rewrite(uint64_t number, bool blob, const std::vector<table> &tables)
         const std::string last = std::min<std::string>(t.largestkey, ROWS_END);
         if (error != nullptr || first > last || !(blob ? refers : t.file_number == number))
             continue;
+        if (quick && access((h->dir + t.relative_filename).c_str(), F_OK) != 0) {
+            skipped = true;
+            continue;
+        }
         if (t.level < tables.back().level)
             rocksdb_suggest_compact_range(h->db, first.data(), first.size(), last.data(),
                                           last.size(), &error);
         else
             rocks_purge_range(h->db, first.data(), first.size(), last.data(), last.size(), &error);
     }
-    bool done = error == nullptr;
+    bool done = error == nullptr && !skipped;
     free(error);
     return done;
 }
@@ -250,7 +256,7 @@ bool heal(uint64_t number)
         return met;
     if (!h->stalled && steady::now() >= f.rewrite_at) {
         f.reread = false;
-        bool unused = rewrite(number, blob, tables) && blob && !f.reread;
+        bool unused = rewrite(number, blob, f.rewrites == 0, tables) && blob && !f.reread;
         f.rewrite_at = steady::now() + PASS_EVERY * (1 << std::min(f.rewrites++, BACKOFF_MAX));
         held.lock();
         if (unused && __sync_bool_compare_and_swap(&h->damage->unused_blob, 0, number))
