@@ -154,7 +154,8 @@ static int rocks_iter(struct tier *t, struct tier_snapshot *s, struct slice star
                      it->end.len);
     if (flags & TIER_ITER_ONCE) {
         rocksdb_readoptions_set_fill_cache(it->read, 0);
-        rocksdb_readoptions_set_readahead_size(it->read, SCAN_READAHEAD_BYTES);
+        if (!(flags & TIER_ITER_PAGE))
+            rocksdb_readoptions_set_readahead_size(it->read, SCAN_READAHEAD_BYTES);
         rocksdb_readoptions_set_background_purge_on_iterator_cleanup(it->read, 1);
     }
     rocks_errors_begin();

@@ -275,7 +275,7 @@ static int digest(struct engine_image *image)
     struct tier_iter *it;
     struct slice row, value;
     int st = ops->iter(image->tier, image->snapshot, buffer_slice(&image->from),
-                       buffer_slice(&image->to), TIER_ITER_ONCE, &it);
+                       buffer_slice(&image->to), TIER_ITER_ONCE | TIER_ITER_PAGE, &it);
     if (st != 0)
         return st;
     bool full = false;
@@ -349,7 +349,7 @@ static int page_open(struct engine_image *image)
     row_key_encode(&end, image->options.partition, image->generation, image->end_keyspace,
                    slice_make(NULL, 0));
     return ops->iter(image->tier, image->snapshot, buffer_slice(&image->next), buffer_slice(&end),
-                     TIER_ITER_ONCE, &image->it);
+                     TIER_ITER_ONCE | (image->options.in_one_go ? 0 : TIER_ITER_PAGE), &image->it);
 }
 
 static int decode_row(const struct engine_image *image, struct record_op *op)

@@ -49,6 +49,7 @@ struct tier_policy {
 enum tier_iter_flags {
     TIER_ITER_REVERSE = 1,
     TIER_ITER_ONCE = 2, /* a long pass: don't push other rows out of the cache for it */
+    TIER_ITER_PAGE = 4, /* with ONCE: only a page of that pass, so no file is read far ahead */
 };
 
 struct tier_range {

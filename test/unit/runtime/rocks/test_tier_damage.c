@@ -453,8 +453,10 @@ static void test_each_call(void **state)
     fail_each_call(&s, FAULT_OPEN, 0);
     fail_each_call(&s, FAULT_OPEN, TIER_ITER_REVERSE);
     fail_each_call(&s, FAULT_READ, TIER_ITER_ONCE);
+    fail_each_call(&s, FAULT_READ, TIER_ITER_ONCE | TIER_ITER_PAGE);
     fail_each_call(&s, FAULT_READ, TIER_ITER_REVERSE);
     fail_each_call(&s, FAULT_SHORT_READ, TIER_ITER_ONCE);
+    fail_each_call(&s, FAULT_SHORT_READ, TIER_ITER_ONCE | TIER_ITER_PAGE);
     temp_dir_remove(s.dir);
 }
 

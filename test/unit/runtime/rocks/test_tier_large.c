@@ -117,6 +117,14 @@ static void test_neighbours_are_read_alone(void **state)
     assert_in_range(read_bytes() - before, 1, LARGE_BYTES / 8);
 }
 
+static void test_a_page_reads_little(void **state)
+{
+    put(1 | 2, 4, 1);
+    uint64_t before = read_bytes();
+    assert_int_equal(scan(0, 1, TIER_ITER_ONCE | TIER_ITER_PAGE), 1);
+    assert_in_range(read_bytes() - before, 1, 16384);
+}
+
 /* As a start does. The first file is at the last level, the second at level 0. */
 static void test_seeks_in_each_partition(void **state)
 {
@@ -149,6 +157,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_neighbours_are_read_alone),
+        TEST(test_a_page_reads_little),
         TEST(test_seeks_in_each_partition),
         TEST(test_scans_miss_no_row),
     };
