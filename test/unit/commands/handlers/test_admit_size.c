@@ -86,6 +86,7 @@ static void test_writers_go_on_while_a_cache_shrinks(void **state)
     expect_writes_up_to(1250);
     report(1050);
     ask(client, "KEYSPACE ALTER 0 MAXSIZE 400 FORCE");
+    report(1050);
     expect_writes_up_to(1150);
 }
 
