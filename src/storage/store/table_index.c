@@ -32,7 +32,8 @@ static inline uint16_t tag_of(uint64_t hash)
 /* The address in slot i: the 8 bytes that end with it, less the 2 in front. */
 static inline void *bucket_address(const struct bucket *b, unsigned i)
 {
-    return (void *)(uintptr_t)(bytes_get_u64(b->row[i] - 2) >> (64 - ADDRESS_BITS));
+    const uint8_t *at = (const uint8_t *)b + offsetof(struct bucket, row) + i * sizeof(b->row[0]);
+    return (void *)(uintptr_t)(bytes_get_u64(at - 2) >> (64 - ADDRESS_BITS));
 }
 
 static inline void bucket_set_address(struct bucket *b, unsigned i, const void *p)
