@@ -5,6 +5,9 @@
 
 #include <rocksdb/cache.h>
 #include <rocksdb/db.h>
+#if ROCKSDB_MAJOR >= 8
+#include <rocksdb/advanced_cache.h>
+#endif
 
 /* Must match the definitions in RocksDB's db/c.cc. */
 struct rocksdb_t {
