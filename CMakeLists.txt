@@ -255,7 +255,7 @@ set(TORC_TEST_TIMEOUT_S 600)
 # not what orders them.
 set(TORC_TEST_ENVIRONMENT "")
 if(TORC_SANITIZE MATCHES "thread")
-  set(TORC_TEST_TIMEOUT_S 3600) # simulated clusters take twenty times as long
+  set(TORC_TEST_TIMEOUT_S 3600) # tests take up to twenty times as long
   set(TORC_TEST_ENVIRONMENT "TSAN_OPTIONS=ignore_noninstrumented_modules=1")
 endif()
 

@@ -90,7 +90,8 @@ lint: configure ## the linters alone: clang-tidy, shellcheck, pyflakes, mypy
 	TORC_BUILD=$(BUILD) tools/check-new
 
 .PHONY: asan tsan
-asan tsan: ## unit tests under sanitizers (TIERS=quick leaves out the long and the timed ones)
+tsan: export THREADED ?= 1
+asan tsan: ## unit tests under sanitizers, for tsan those with threads (TIERS=quick leaves out the long and the timed ones)
 	tools/deps test
 	cmake --preset $@ --log-level=WARNING
 	cmake --build --preset $@ $(if $(TIERS),--target units)
