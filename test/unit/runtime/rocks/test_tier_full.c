@@ -210,6 +210,15 @@ static void works_again(struct tier *tier, struct run *run)
     } while (tier_rocks_passing_bytes(tier) > 4 * stats.disk_bytes + (8 << 10));
 }
 
+#ifdef __SANITIZE_THREAD__
+/* With TO_KILL the process ends without closing the tier, so nothing joins the tier's threads. */
+const char *__tsan_default_options(void);
+const char *__tsan_default_options(void)
+{
+    return "report_thread_leaks=0";
+}
+#endif
+
 static void fill(struct run *run)
 {
     struct tier *tier = open_tier(run);
