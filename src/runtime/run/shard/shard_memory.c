@@ -146,7 +146,9 @@ void shard_memory_check(struct shard_thread *t)
 
 void shard_memory_replayed(struct shard_thread *t)
 {
-    if (t->front->settings->cache_memory == 0)
+    /* The front belongs to the shard's thread, which already answers clients. */
+    const struct settings *s = __atomic_load_n(&t->shared->node->settings, __ATOMIC_ACQUIRE);
+    if (s->cache_memory == 0)
         engine_cache_yield(t->shard->engine, cold_copies_bytes(t) / t->shared->count);
     trim(t);
 }
