@@ -18,7 +18,7 @@ endif()
 
 install(FILES deploy/torc.sysusers DESTINATION lib/sysusers.d RENAME torc.conf)
 
-install(FILES LICENSE CHANGELOG.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(FILES deploy/prometheus/torc.rules.yaml deploy/grafana/torc.json DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY deploy/kubernetes deploy/local DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR} FILES_MATCHING PATTERN "*.md" PATTERN "*.svg" PATTERN "*.png" PATTERN "*.csv")
@@ -40,8 +40,15 @@ install(CODE [[
   configure_file("${deploy}/torcd.service.in" "${unit}" @ONLY)
   file(INSTALL "${unit}" DESTINATION "${CMAKE_INSTALL_PREFIX}/lib/systemd/system")
 
+  # The manual is installed beside the changelog, not in docs/.
+  file(READ "${deploy}/../CHANGELOG.md" changelog)
+  string(REPLACE "](docs/" "](" changelog "${changelog}")
+  file(WRITE "${build}/doc/CHANGELOG.md" "${changelog}")
+  get_filename_component(manual "${doc}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}/")
+  file(INSTALL "${build}/doc/CHANGELOG.md" DESTINATION "${manual}")
+
   # A library that is not from a Debian package has no known licence file, and must not stop a local installation.
-  get_filename_component(licenses "${doc}/licenses" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}/")
+  set(licenses "${manual}/licenses")
   message(STATUS "Installing: $ENV{DESTDIR}${licenses}")
   execute_process(COMMAND "${deploy}/../tools/licenses" "$ENV{DESTDIR}${licenses}" "${build}/torcd.map" "${build}/torc.map"
     RESULT_VARIABLE status)
