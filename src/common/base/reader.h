@@ -23,7 +23,8 @@ static inline struct slice reader_take(struct reader *r, size_t bytes)
         return slice_make(NULL, 0);
     }
     struct slice taken = slice_make(r->left.data, bytes);
-    r->left = slice_make(r->left.data + bytes, r->left.len - bytes);
+    if (bytes > 0) /* an empty slice may be NULL, which allows no arithmetic */
+        r->left = slice_make(r->left.data + bytes, r->left.len - bytes);
     return taken;
 }
 
