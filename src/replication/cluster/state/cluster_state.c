@@ -361,10 +361,11 @@ void cluster_put_setting(struct cluster_state *s, struct slice name, struct slic
 void cluster_drop_setting(struct cluster_state *s, struct slice name)
 {
     bool known;
-    struct cluster_setting *place = &s->settings[setting_at(s, name, &known)];
-    if (known)
-        memmove(place, place + 1,
-                (size_t)(&s->settings[--s->setting_count] - place) * sizeof(*place));
+    unsigned at = setting_at(s, name, &known);
+    if (!known)
+        return;
+    struct cluster_setting *place = &s->settings[at];
+    memmove(place, place + 1, (--s->setting_count - at) * sizeof(*place));
 }
 
 int cluster_do_set(struct cluster_state *s, const struct cluster_set *c,
