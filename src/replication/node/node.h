@@ -247,6 +247,7 @@ struct node {
     /* Files of the cold tier that are known to be damaged, and the number in the name of one
      * of them (0: not known). Relaxed atomics. */
     uint64_t damaged_files, damaged_file;
+    uint64_t level0_files;      /* of the cold tier, as of the last second. Relaxed atomic */
     struct tier_damage *damage; /* the cold tier's; may be NULL */
     /* The keyspace whose transactions wait for one another in a lane here, and until when that is
      * told to the other members (route/lane/lane_advice.h). Relaxed atomics. */

@@ -89,6 +89,7 @@ static void probe(struct tier_alarm *a, struct tier *tier)
     a->damage_met = false;
     pthread_mutex_unlock(&a->lock);
     tier->ops->stats(tier, &stats);
+    a->level0_files = stats.level0_files;
     if (stats.background_errors > a->background_errors) {
         a->background_errors = stats.background_errors;
         log_event(LOG_ERROR, "cold_tier_background_error", "count=%" PRIu64,
@@ -149,6 +150,7 @@ void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node 
         if (gone)
             a->damaged[i] = a->damaged[--a->damaged_count];
     }
+    __atomic_store_n(&node->level0_files, a->level0_files, __ATOMIC_RELAXED);
     __atomic_store_n(&node->damaged_file, a->damaged[0], __ATOMIC_RELAXED);
     __atomic_store_n(&node->damaged_files, a->damaged_count, __ATOMIC_RELAXED);
     pthread_mutex_unlock(&a->lock);

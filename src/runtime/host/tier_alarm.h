@@ -27,7 +27,7 @@ struct tier_alarm {
     uint64_t said_ms, unsaid;          /* when the last line was written; failures since then */
     uint64_t damaged[ALARM_FILES_MAX]; /* as in node/cold_file.h; 0: RocksDB named no file */
     unsigned damaged_count;
-    uint64_t background_errors, looked_ms, advised_ms;
+    uint64_t background_errors, level0_files, looked_ms, advised_ms;
     bool damage_met; /* since the last look */
     bool read_only;  /* the tier has refused a write for damage; that lasts until it is closed */
     bool unwritable, failing; /* as the last look found */
@@ -37,8 +37,8 @@ void tier_alarm_init(struct tier_alarm *a);
 void tier_alarm_free(struct tier_alarm *a);
 /* tier_policy.failed, with the alarm as its context. */
 void tier_alarm_failed(struct tier_alarm *a, int st, const char *why);
-/* Forgets the damaged files that have left `data_dir`, and tells `node` of the others. From one
- * thread only. */
+/* Forgets the damaged files that have left `data_dir`, and tells `node` of the others, and of the
+ * files at level 0. Only from the thread that calls tier_alarm_look(). */
 void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node *node);
 /* Now and then, from one thread: logs when background work of the tier failed, which nobody hears
  * of otherwise. Returns whether damage keeps the tier from taking writes. flush_damaged: the last

@@ -448,6 +448,7 @@ static void info_torc(struct call *c, struct buffer *out, const struct figures *
     line(out, "cache_fills_cancelled", f->engine.fills_cancelled);
     line(out, "tier_reads_inline", f->engine.tier_reads_inline);
     line(out, "tier_reads_background", f->engine.tier_reads_background);
+    line(out, "tier_level0_files", __atomic_load_n(&c->node->level0_files, __ATOMIC_RELAXED));
     line(out, "flushes", f->engine.flushes);
     line(out, "flushed_records", f->engine.flushed_records);
     line(out, "flushed_bytes", f->engine.flushed_bytes);
