@@ -43,9 +43,10 @@ install(CODE [[
   # The manual is installed beside the changelog, not in docs/.
   file(READ "${deploy}/../CHANGELOG.md" changelog)
   string(REPLACE "](docs/" "](" changelog "${changelog}")
-  file(WRITE "${build}/doc/CHANGELOG.md" "${changelog}")
+  file(WRITE "${build}/changelog.installed" "${changelog}")
   get_filename_component(manual "${doc}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}/")
-  file(INSTALL "${build}/doc/CHANGELOG.md" DESTINATION "${manual}")
+  file(INSTALL DESTINATION "${manual}" TYPE FILE RENAME CHANGELOG.md FILES "${build}/changelog.installed")
+  file(REMOVE "${build}/changelog.installed") # under sudo it belongs to root
 
   # A library that is not from a Debian package has no known licence file, and must not stop a local installation.
   set(licenses "${manual}/licenses")
