@@ -33,7 +33,7 @@ install(CODE "
   set(etc \"${CMAKE_INSTALL_SYSCONFDIR}\")")
 install(CODE [[
   get_filename_component(CMAKE_INSTALL_FULL_BINDIR "${bin}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
-  if(CMAKE_INSTALL_PREFIX MATCHES "^/usr(/local)?/?$" AND etc STREQUAL "etc")
+  if(CMAKE_INSTALL_PREFIX MATCHES "^/usr(/local)?/?$" AND etc MATCHES "^etc$")
     set(etc /etc)
   endif()
   get_filename_component(CMAKE_INSTALL_FULL_SYSCONFDIR "${etc}" ABSOLUTE BASE_DIR "${CMAKE_INSTALL_PREFIX}")
