@@ -314,7 +314,7 @@ static void work_submit(struct process *p, struct work *work)
     list_push_back(&p->jobs, &job->link);
     p->jobs_count++;
     uint64_t mean_us = p->options.work_mean_us > 0 ? p->options.work_mean_us : WORK_MEAN_US;
-    if (work->klass == WORK_FLUSH)
+    if (work->klass == WORK_FLUSH || work->klass == WORK_COUNT)
         mean_us *= 8;
     world_after(p->options.world, &job->event, process_delay_us(p, mean_us));
 }

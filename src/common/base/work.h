@@ -10,7 +10,8 @@
 
 enum work_class {
     WORK_READ,  /* short: a client waits for it */
-    WORK_FLUSH, /* long: flushes, checkpoints, counting */
+    WORK_FLUSH, /* long, and writers may wait for it: flushes, installs, pages of images */
+    WORK_COUNT, /* long, and there may be one for each keyspace: counts of keys */
     WORK_SCAN,  /* a client waits, but it may be long: half of the read threads at most */
 };
 

@@ -10,7 +10,10 @@
 #include "base/status.h"
 #include "net/thread.h"
 
-#define CLASSES 2 /* with threads of their own */
+#define CLASSES 3 /* with threads of their own */
+
+static const char *const THREAD_NAMES[CLASSES] = {
+    [WORK_READ] = "torc-read", [WORK_FLUSH] = "torc-flush", [WORK_COUNT] = "torc-count"};
 
 struct queue {
     pthread_mutex_t lock;
@@ -75,8 +78,8 @@ static struct work *queue_take(struct queue *q, bool scanned)
 static void *worker(void *argument)
 {
     struct queue *q = argument;
-    thread_name(q->klass == WORK_READ ? "torc-read" : "torc-flush");
-    if (q->klass == WORK_FLUSH)
+    thread_name(THREAD_NAMES[q->klass]);
+    if (q->klass != WORK_READ)
         thread_background();
     struct work *work;
     for (bool scanned = false; (work = queue_take(q, scanned)) != NULL;) {
@@ -101,12 +104,14 @@ int executor_create(unsigned readers, unsigned flushers, struct executor **ret_e
     CHECK(readers > 0);
     CHECK(flushers > 0);
     struct executor *e = mem_zalloc(sizeof(*e));
-    queue_init(&e->queues[WORK_READ], WORK_READ);
-    queue_init(&e->queues[WORK_FLUSH], WORK_FLUSH);
+    for (unsigned i = 0; i < CLASSES; i++)
+        queue_init(&e->queues[i], i);
     e->queues[WORK_READ].scans_max = readers > 1 ? readers / 2 : 1;
-    e->threads = mem_zalloc((readers + flushers) * sizeof(*e->threads));
-    for (unsigned i = 0; i < readers + flushers; i++) {
-        struct queue *q = &e->queues[i < readers ? WORK_READ : WORK_FLUSH];
+    unsigned count = readers + 2 * flushers;
+    e->threads = mem_zalloc(count * sizeof(*e->threads));
+    for (unsigned i = 0; i < count; i++) {
+        enum work_class background = i < readers + flushers ? WORK_FLUSH : WORK_COUNT;
+        struct queue *q = &e->queues[i < readers ? WORK_READ : background];
         int err = thread_start(&e->threads[i], worker, q);
         if (err != 0) {
             executor_free(e);
@@ -150,7 +155,7 @@ void executor_owner_init(struct executor_owner *owner, struct executor *executor
 
 void executor_submit(struct executor_owner *owner, struct work *work)
 {
-    struct queue *q = &owner->executor->queues[work->klass == WORK_FLUSH ? WORK_FLUSH : WORK_READ];
+    struct queue *q = &owner->executor->queues[work->klass == WORK_SCAN ? WORK_READ : work->klass];
     work->owner = owner;
     atomic_fetch_add_explicit(&owner->under_way, 1, memory_order_relaxed);
     pthread_mutex_lock(&q->lock);

@@ -1,5 +1,6 @@
 /* Background threads for struct work: readers for what clients wait for, and a few nicer threads
- * for long work (flushes, checkpoints, counting).
+ * for long work. Counts have their own: after a snapshot is installed every keyspace is counted
+ * again, and writers would wait for a flush that is queued behind them all.
  *
  * Scans get at most half of the readers, or the only one: applying entries needs reads too.
  *
@@ -19,6 +20,7 @@ struct executor_owner {
     void (*wake)(struct executor_owner *owner);
 };
 
+/* Counts get as many threads as flushes. */
 int executor_create(unsigned readers, unsigned flushers, struct executor **ret_executor);
 /* Runs what was submitted to its end, then stops. NULL is allowed. */
 void executor_free(struct executor *executor);

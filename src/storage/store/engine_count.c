@@ -10,7 +10,7 @@
  * A keyspace that was counted before notes some thousand of those blind puts. Until the next freeze
  * the tier still has what they replaced, so a count reads only these rows, and subtracts them.
  *
- * Counting goes in steps of some rows, between which flushes have their turn. What asks often and
+ * Counting goes in steps of some rows, between which other counts run. What asks often and
  * has no need of the last digit (INFO) asks with engine_count_soon(), which counts anew only after
  * a pause, and takes the tally for an estimate meanwhile, with about as many more as the tier had
  * at the start. After a start the warm-up counts, see engine_warm.c, and others wait for its end.
@@ -367,7 +367,7 @@ static int partition_begin(struct engine_recount *r, uint16_t partition)
                      r->flags, &r->it);
 }
 
-/* A home has all rows in one partition, and flushes must not wait until that is counted. */
+/* A home has all rows in one partition, and other counts must not wait until that is counted. */
 static void recount_run(struct work *work)
 {
     struct engine_recount *r = container_of(work, struct engine_recount, work);
@@ -439,7 +439,7 @@ static void recount_submit(struct engine_recount *r)
     /* What is flushed from here on is noted anew: flush expiries, see engine_counts_visible(). */
     if (r->keyspace != NULL)
         r->keyspace->cold_expire_ms = ENGINE_NEVER_MS;
-    r->work = (struct work){.run = recount_run, .done = recount_finished, .klass = WORK_FLUSH};
+    r->work = (struct work){.run = recount_run, .done = recount_finished, .klass = WORK_COUNT};
     engine_submit(r->engine, &r->work);
 }
 
@@ -529,7 +529,7 @@ static void resolve_begin(struct engine *e, struct engine_keyspace *k)
     k->blind = (struct buffer){0};
     k->resolves = k->tally.unknown = true;
     r->snapshot = e->tier->ops->snapshot(e->tier);
-    r->work = (struct work){.run = resolve_run, .done = resolve_finished, .klass = WORK_FLUSH};
+    r->work = (struct work){.run = resolve_run, .done = resolve_finished, .klass = WORK_COUNT};
     engine_submit(e, &r->work);
 }
 

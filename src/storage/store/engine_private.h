@@ -41,9 +41,7 @@
 #define ENGINE_EXPIRE_MS_MAX     100  /* ... of at most so many */
 #define ENGINE_WALK_ROWS         1000 /* a turn, while a keyspace is dropped */
 #define ENGINE_ORDER_ROWS        1000 /* a turn, while the ordered index is built */
-#define ENGINE_COUNT_STEP_ROWS                                        \
-    (1u << 20) /* counted between two looks for something more urgent \
-                */
+#define ENGINE_COUNT_STEP_ROWS   (1u << 20) /* counted before another count has its turn */
 /* Between two counts that engine_count_soon() asks for, and as a multiple of what the last took. */
 #define ENGINE_COUNT_PAUSE_MS_MIN 10000
 #define ENGINE_COUNT_PAUSE_TIMES  20

@@ -102,6 +102,31 @@ static void finish_some(struct executor_owner *owner, unsigned count)
         sem_wait(&finished);
 }
 
+static void test_counts_hold_up_neither_flushes_nor_reads(void **state)
+{
+    struct executor *e;
+    struct executor_owner owner;
+    struct job counts[4], flush = job_make(WORK_FLUSH, 1), read = job_make(WORK_READ, 2);
+    sem_t gate;
+    sem_init(&gate, 0, 0);
+    assert_int_equal(executor_create(1, 1, &e), 0);
+    executor_owner_init(&owner, e, owner_wake);
+    for (unsigned i = 0; i < ARRAY_SIZE(counts); i++) {
+        counts[i] = job_make(WORK_COUNT, i);
+        counts[i].gate = &gate;
+        executor_submit(&owner, &counts[i].work);
+    }
+    executor_submit(&owner, &flush.work);
+    executor_submit(&owner, &read.work);
+    finish_some(&owner, 2);
+    assert_int_equal(flush.done + read.done, 2);
+    for (unsigned i = 0; i < ARRAY_SIZE(counts); i++)
+        sem_post(&gate);
+    executor_free(e);
+    assert_int_equal(executor_finish(&owner), ARRAY_SIZE(counts));
+    sem_destroy(&gate);
+}
+
 /* The reads come last, and need two threads at once. */
 static void test_scans_leave_half_of_the_readers(void **state)
 {
@@ -153,6 +178,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_runs_once_and_is_done_on_its_thread),
         cmocka_unit_test(test_long_work_does_not_hold_up_reads),
+        cmocka_unit_test(test_counts_hold_up_neither_flushes_nor_reads),
         cmocka_unit_test(test_scans_leave_half_of_the_readers),
         cmocka_unit_test(test_stopping_finishes_what_was_submitted),
     };

@@ -198,6 +198,7 @@ static void test_count_steps_within_partition(void **state)
     restart(&f);
     engine_count_soon(f.e, SPACE);
     for (turn(&f); work_later_pending(&f.later) > 0; steps++) {
+        assert_int_equal(f.later.submitted[0]->klass, WORK_COUNT);
         work_later_run(&f.later, 0);
         work_later_finish(&f.later, 0);
     }
