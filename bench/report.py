@@ -5,6 +5,7 @@ import statistics
 import textwrap
 import typing
 
+from move import CATCH_UP_S_MAX, CAUGHT_UP_MS
 from parts import Figures, Result
 from ratios import cpu_ratio, cpu_us, fastest_peer, median, paired, to_fastest_peer
 
@@ -322,7 +323,10 @@ def move(part: Result) -> Blocks:
                  {part['steady_s']:.0f} s after it has caught up. Their pause lasts until it says `ready`, and excludes their own start."""),
             table(["Measurement", *part["modes"]],
                   ([title, *(form.format(one["early_bytes"] / MIB, one["late_bytes"] / MIB, **one) for one in part["modes"].values())]
-                   for title, form in rows))]
+                   for title, form in rows)),
+            *(text(f"""{mode}: the import had not caught up after {CATCH_UP_S_MAX} s, and the measurement went on from there. So the
+                   rate of all writes, the lag and the pause include its backlog.""")
+              for mode, one in part["modes"].items() if one["catch_up_s"] >= CATCH_UP_S_MAX and one["lag_ms_max"] >= CAUGHT_UP_MS)]
 
 
 def siblings(part: Result) -> Blocks:
@@ -498,12 +502,11 @@ def introduction(trial: bool) -> Blocks:
                  [`torc bench`](torc.md#measure-a-server). Unless a section says otherwise:""")]
 
 
-def method(approximate: bool) -> Blocks:
+def method() -> Blocks:
     return ["## Method",
             text("""Servers take turns in rounds, in rotating order. A rate is the median of the rounds. Each round gives one ratio of
                  two servers; a table shows the median of these ratios, and their range. If the range includes 1, the run shows no
-                 clear difference. The column "peer" is the better of Redis and Valkey in that row.""" +
-                 (" A ratio with ≈ is that of the two rates, since its run did not keep the median." if approximate else "")),
+                 clear difference. The column "peer" is the better of Redis and Valkey in that row."""),
             text(""""CPU µs" is the CPU time a request of all nodes and threads, in the order of the columns. Times and their ratios use
                  the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark`.
                  A load has 50 clients unless
@@ -552,7 +555,7 @@ def page(results: Result, earlier: str = "") -> str:
         blocks.append(text(" ".join(f"{name} was not installed for the latest run." for name in absent)))
     blocks += [f"## {SECTIONS[name][0]}\n\n{body}" for name, body in sections.items()]
     blocks.append(BY_HAND.read_text(encoding="utf-8").strip())
-    return "\n\n".join(blocks + method("≈" in "".join(blocks))) + "\n"
+    return "\n\n".join(blocks + method()) + "\n"
 
 
 def readme(benchmarks: str, earlier: str) -> str:
