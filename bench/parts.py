@@ -91,7 +91,13 @@ def check_keys(server: Server, keys: int) -> None:
 
 
 def redis_benchmark(server: Server, requests: int, *arguments: str) -> Figures:
-    text = output("redis-benchmark", "-p", str(server.ports[0]), "--csv", "-n", str(requests), *arguments)
+    """Version 7.0 has no --seed, and draws its keys from the time XOR its process id, which often repeats. A repeated ZADD or DEL
+    changes nothing and is far cheaper. So a shell becomes the load only if that number is new for the server."""
+    script = 'seed=$(($(date +%s) ^ $$)); case " $0 " in *" $seed "*) exit;; esac; echo $seed; exec redis-benchmark "$@"'
+    text = ""
+    while not text:
+        text = output("sh", "-c", script, " ".join(server.seeds), "-p", str(server.ports[0]), "--csv", "-n", str(requests), *arguments)
+    server.seeds.append(text.split()[0])
     row = list(csv.reader(text.splitlines()))[-1]
     return {"requests": requests, "per_s": float(row[1])}
 

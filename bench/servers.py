@@ -93,6 +93,7 @@ class Server:
     def __init__(self, name: str) -> None:
         self.name = name
         self.dir = tempfile.mkdtemp(prefix="torc-bench-")
+        self.seeds: list[str] = []  # of the runs of redis-benchmark so far
         self.commands: list[list[str]] = []
         self.ports: list[int] = []
         self.tls_port = 0
