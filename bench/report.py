@@ -37,7 +37,7 @@ def table(head: list[str], rows: typing.Iterable[list[str]], labels: int = 1) ->
 def rounds_line(part: Result) -> str:
     every = [rounds for case in part["cases"] for rounds in case["rounds"].values()]
     lengths = [statistics.median(one["requests"] / one["per_s"] for one in rounds) for rounds in every]
-    span = " to ".join(dict.fromkeys(f"{length:.1f}" for length in (min(lengths), max(lengths))))
+    span = " to ".join(dict.fromkeys(f"{length:.{1 if length >= 0.1 else 2}f}" for length in (min(lengths), max(lengths))))
     return f"Rounds: {len(every[0])}, of {span} s."
 
 
@@ -181,7 +181,7 @@ def failover(part: Result) -> Blocks:
     rows = ([name, *(f"{took:.2f}" for took in (statistics.median(times), min(times), max(times)))]
             for name, times in part["seconds"].items())
     return [text(f"""One of three nodes with default timeouts is killed with `kill -9`; for `redis-mode standalone` and etcd it is the
-                 leader. The time runs until
+                 leader. The election timeout is 0.3 s in Torc and 1 s in etcd, which explains most of the difference. The time runs until
                  a surviving node has acknowledged all writes of the row. Each strong partition holds its own election, so the
                  slowest one counts. The first three loads run at once, and compete for the cores. Kills: {part['kills']}."""),
             table(["Writes", "Median s", "Shortest s", "Longest s"], rows)]
