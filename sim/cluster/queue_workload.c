@@ -18,6 +18,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "etcd/commands.h"
 #include "sim/cluster/atomic_clients.h"
 #include "sim/cluster/cache_clients.h"
 #include "sim/cluster/cluster_trees.h"
@@ -39,6 +40,11 @@
 #define PHASE_US   (UINT64_C(90) * 1000000) /* deadline for each phase after healing */
 #define SETTLE_US  (UINT64_C(6) * 1000000)  /* lost messages have timed out after this */
 #define CHECK_US   (UINT64_C(2) * 1000000)  /* interval between checks of all trees */
+/* No client awaits the read that feeds a node's etcd watchers. If its answer was lost, it times out
+ * after SETTLE_US of a clock that may be slow, and the port's next tick repeats it. */
+#define ETCD_SETTLE_US                                           \
+    (SETTLE_US * 1000000 / (1000000 - SIM_CLOCK_DRIFT_PPM_MAX) + \
+     2 * ETCD_UPKEEP_MS * UINT64_C(1000))
 
 struct run {
     struct cluster_sim sim;
@@ -284,7 +290,7 @@ static bool phase_is_over(struct run *r, uint64_t lasts_us)
     if (r->limits != NULL && r->scene.phase != QUEUE_BUSY)
         return limits_clients_ready(r->limits);
     if (r->etcd != NULL && r->scene.phase != QUEUE_BUSY)
-        return (r->scene.phase != QUEUE_DRAIN || lasts_us > SETTLE_US) &&
+        return (r->scene.phase != QUEUE_DRAIN || lasts_us > ETCD_SETTLE_US) &&
                etcd_clients_ready(r->etcd);
     if (r->home != NULL && r->scene.phase != QUEUE_BUSY)
         return home_clients_ready(r->home);
