@@ -14,7 +14,7 @@ class Daemon:
 
     def __init__(self, *words, **env):
         self.words = words
-        self.folder = temp_dir("torc-" + words[0])
+        self.folder = temp_dir("torc-" + os.path.basename(words[0]))
         self.env = dict(env, PATH=os.environ["PATH"], HOME=self.folder)
         self.log_path = os.path.join(self.folder, "log")
         self.process = None
