@@ -32,3 +32,12 @@ uint64_t histogram_count_to(const struct histogram *h, uint64_t value);
 /* The least value that at least `percent` (0 to 100) of the values do not exceed, as the upper end
  * of its bucket and never above max; 0 when empty. */
 uint64_t histogram_percentile(const struct histogram *h, double percent);
+
+/* The same counts, for an owner of hundreds of histograms. It has a row of buckets only for each
+ * power of two that has occurred. To read it, merge it into a plain histogram. */
+struct histogram_sparse;
+
+struct histogram_sparse *histogram_sparse_create(void);
+void histogram_sparse_free(struct histogram_sparse *h); /* accepts NULL */
+void histogram_sparse_add(struct histogram_sparse *h, uint64_t value, uint64_t times);
+void histogram_sparse_merge(struct histogram *to, const struct histogram_sparse *from);

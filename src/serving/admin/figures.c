@@ -78,10 +78,10 @@ void figures_add_took(const struct front *front, struct histogram took_ns[FIGURE
     for (unsigned id = 0; id < command_table_len; id++) {
         const struct command *cmd = &command_table[id];
         if (front->stats[id].spread_ns != NULL)
-            histogram_merge(&took_ns[command_may_commit(cmd)     ? FIGURES_WRITES
-                                     : cmd->flags & CMD_READONLY ? FIGURES_READS
-                                                                 : FIGURES_OTHERS],
-                            front->stats[id].spread_ns);
+            histogram_sparse_merge(&took_ns[command_may_commit(cmd)     ? FIGURES_WRITES
+                                            : cmd->flags & CMD_READONLY ? FIGURES_READS
+                                                                        : FIGURES_OTHERS],
+                                   front->stats[id].spread_ns);
     }
 }
 

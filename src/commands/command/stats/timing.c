@@ -1,8 +1,5 @@
 #include "command/stats/timing.h"
 
-#include <stdlib.h>
-
-#include "base/mem.h"
 #include "cluster/view/cluster_view.h"
 #include "command/admin.h"
 #include "command/session_state.h"
@@ -24,9 +21,9 @@ static void stats_add(struct front *f, const struct command *cmd, uint64_t each_
 {
     struct command_stats *stats = &f->stats[cmd->id];
     if (unlikely(stats->spread_ns == NULL))
-        stats->spread_ns = mem_zalloc(sizeof(*stats->spread_ns));
+        stats->spread_ns = histogram_sparse_create();
     stats->took_ns += each_ns * times;
-    histogram_add_many(stats->spread_ns, each_ns, times);
+    histogram_sparse_add(stats->spread_ns, each_ns, times);
 }
 
 void timing_report(struct front *f, const struct timing_item *item, const struct session *s,
@@ -163,7 +160,7 @@ bool timing_spread(struct call *c, unsigned command_id, struct histogram *ret_ns
     for (unsigned i = 0; i < c->node->shards; i++) {
         const struct front *f = call_front(c, i);
         if (f != NULL && f->stats[command_id].spread_ns != NULL)
-            histogram_merge(ret_ns, f->stats[command_id].spread_ns);
+            histogram_sparse_merge(ret_ns, f->stats[command_id].spread_ns);
     }
     return ret_ns->count > 0;
 }
@@ -171,6 +168,6 @@ bool timing_spread(struct call *c, unsigned command_id, struct histogram *ret_ns
 void timing_stats_reset(struct front *f)
 {
     for (unsigned i = 0; i < command_table_len; i++)
-        free(f->stats[i].spread_ns);
+        histogram_sparse_free(f->stats[i].spread_ns);
     memset(f->stats, 0, command_table_len * sizeof(*f->stats));
 }

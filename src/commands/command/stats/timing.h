@@ -29,9 +29,9 @@ struct session;
 
 struct command_stats {
     uint64_t calls, rejected, failed;
-    uint64_t took_ns;            /* sum */
-    struct histogram *spread_ns; /* NULL: never timed */
-    uint64_t reply_bytes;        /* a recent maximum, for the node's budget; 0: none was noted */
+    uint64_t took_ns;                   /* sum */
+    struct histogram_sparse *spread_ns; /* NULL: never timed */
+    uint64_t reply_bytes; /* a recent maximum, for the node's budget; 0: none was noted */
 };
 
 static inline void command_stats_replied(struct command_stats *stats, uint64_t bytes)

@@ -131,6 +131,26 @@ static void test_what_came_since(void **state)
     assert_true(h.count == 5);
 }
 
+static void test_sparse_equals_plain(void **state)
+{
+    struct prng p = prng_make(1);
+    struct histogram_sparse *sparse = histogram_sparse_create();
+    histogram_reset(&h);
+    for (unsigned i = 0; i < 1000; i++) {
+        histogram_reset(&other);
+        histogram_sparse_merge(&other, sparse);
+        assert_memory_equal(&other, &h, sizeof(h));
+        uint64_t value = prng_u64(&p) >> i % 64, times = i % 3;
+        histogram_add_many(&h, value, times);
+        histogram_sparse_add(sparse, value, times);
+    }
+    other = h;
+    histogram_merge(&other, &h);
+    histogram_sparse_merge(&h, sparse);
+    assert_memory_equal(&other, &h, sizeof(h));
+    histogram_sparse_free(sparse);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -141,6 +161,7 @@ int main(void)
         cmocka_unit_test(test_percentiles_against_a_sorted_array),
         cmocka_unit_test(test_merge_with_empty),
         cmocka_unit_test(test_what_came_since),
+        cmocka_unit_test(test_sparse_equals_plain),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
