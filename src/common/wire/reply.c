@@ -9,6 +9,8 @@
 
 #define HEADER_BYTES_MAX (NUMBER_TEXT_MAX + 3)
 #define BETWEEN_BYTES    256 /* of the chunk behind a shared value: often another one follows */
+/* A chunk's size includes its header. The allocator would round a larger one up by a quarter. */
+#define ROOM_BYTES (REPLY_CHUNK_BYTES - sizeof(struct reply_chunk))
 
 void reply_init(struct reply *r)
 {
@@ -93,7 +95,7 @@ static void share_value(struct reply *r, struct shared_bytes *block, struct slic
 uint8_t *reply_room(struct reply *r, size_t len)
 {
     if (unlikely(r->tail == NULL || r->tail->cap - r->tail->len < len))
-        chunk_add(r, len > REPLY_CHUNK_BYTES ? len : REPLY_CHUNK_BYTES);
+        chunk_add(r, len > ROOM_BYTES ? len : ROOM_BYTES);
     return r->tail->data + r->tail->len;
 }
 
@@ -157,7 +159,7 @@ void reply_sent(struct reply *r, size_t len)
         struct reply_chunk *done = r->head;
         len -= done->len - r->head_sent;
         r->head_sent = 0;
-        if (done == r->tail && done->block == NULL && done->cap == REPLY_CHUNK_BYTES) {
+        if (done == r->tail && done->block == NULL && done->cap == ROOM_BYTES) {
             done->len = 0; /* the last one is kept for the next replies */
             return;
         }

@@ -160,8 +160,9 @@ static struct part *part_new(struct front *f)
 
 static void part_count(struct part *part, struct front *f)
 {
-    budget_count(&f->node->large.budget, BUDGET_HELD, &part->counted_bytes,
-                 reply_pending(&part->reply));
+    struct budget *budget = &f->node->large.budget;
+    bool is_long = reply_pending(&part->reply) > budget->small_bytes;
+    budget_count(budget, BUDGET_HELD, &part->counted_bytes, is_long ? part->reply.memory_bytes : 0);
 }
 
 static void part_end(struct part *part, struct front *f)
