@@ -262,7 +262,7 @@ uint64_t session_output_memory(const struct session *s)
     uint64_t bytes = s->reply.memory_bytes;
     if (unlikely(s->gather != NULL))
         bytes += s->gather->home.memory_bytes;
-    return bytes > 2 * REPLY_CHUNK_BYTES ? bytes : 0;
+    return bytes >= 2 * REPLY_CHUNK_BYTES ? bytes : 0;
 }
 
 uint64_t session_output_wanted(const struct session *s)

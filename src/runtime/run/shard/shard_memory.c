@@ -85,16 +85,18 @@ void shard_memory_limit(struct shard_thread *t)
 
 /* The freed heap of long rows stays resident. Short rows can't reuse it, as they live in chunks,
  * and neither can other threads. Fast writes, cold reads or scans outrun server_memory_tick(), so
- * their rows trim the heap too. So do replies, which one shard may build and another copy. */
+ * their rows trim the heap too. So do replies, while many long ones are in flight. */
 static void trim(struct shard_thread *t)
 {
     struct shard_memory *m = &t->memory;
     uint64_t memory_bytes = metrics_read(&t->shared->node->large.memory_bytes);
-    uint64_t fresh =
-        engine_usage(t->shard->engine).fresh_bytes + metrics_read(&t->metrics->net_output_bytes);
-    uint64_t grown = fresh > m->fresh_bytes ? fresh - m->fresh_bytes : 0; /* RESETSTAT lowers it */
-    m->fresh_bytes = fresh;
-    if (grown == 0)
+    uint64_t grown = engine_usage(t->shard->engine).fresh_bytes - m->fresh_bytes;
+    m->fresh_bytes += grown;
+    uint64_t sent = metrics_read(&t->metrics->net_output_bytes); /* RESETSTAT lowers it */
+    if (budget_is_tight(&t->shared->node->large.budget) && sent > m->sent_bytes)
+        grown += sent - m->sent_bytes;
+    m->sent_bytes = sent;
+    if (likely(grown == 0))
         return;
     if (atomic_fetch_add(&t->shared->grown_bytes, grown) + grown < memory_bytes / TRIM_STEP_PART)
         return;

@@ -19,7 +19,8 @@ struct shard_memory {
     struct engine_evictions evictions;
     _Atomic uint64_t bytes, kept_bytes; /* for the other shards, as of the last turn's end */
     uint64_t warned_us;                 /* when the log last said that memory is full */
-    uint64_t fresh_bytes;               /* of rows and replies, at the last trim() */
+    uint64_t fresh_bytes;               /* of engine_usage(), at the last trim() */
+    uint64_t sent_bytes;                /* to clients, as of then */
     uint64_t recalled_bytes;            /* of the budget, reserved for the cache */
     uint64_t check_us;                  /* when shard_memory_check() is due */
     _Atomic uint64_t clients_bytes;     /* of this shard's tracked keys and scripts, as of then */
