@@ -3,7 +3,11 @@
  * more, but not under jemalloc, which looks at the clock before libfaketime has begun.
  *
  * CLOCK_AHEAD_LINK names a symbolic link whose target is a number of further milliseconds: by
- * replacing it a test steps the clock. */
+ * replacing it a test steps the clock.
+ *
+ * CLOCK_PAUSE_LINK names another such link. Whenever its number changes, each thread sleeps that
+ * long at its next read of the wall clock: after the read, or before it if the number is negative.
+ */
 #define _GNU_SOURCE
 #include <stdint.h>
 #include <stdlib.h>
@@ -20,10 +24,10 @@ static int64_t setting(const char *name)
     return text == NULL ? 0 : strtoll(text, NULL, 10);
 }
 
-static int64_t stepped_ms(void)
+static int64_t linked_ms(const char *name)
 {
     char text[24] = {0};
-    const char *link = getenv("CLOCK_AHEAD_LINK");
+    const char *link = getenv(name);
     return link != NULL && readlink(link, text, sizeof(text) - 1) > 0 ? strtoll(text, NULL, 10) : 0;
 }
 
@@ -44,14 +48,26 @@ __attribute__((constructor)) static void begin(void)
 static int64_t wall_ns(void)
 {
     int64_t ran_ns = begun_ns == 0 ? 0 : read_ns(CLOCK_MONOTONIC) - begun_ns;
-    return read_ns(CLOCK_REALTIME) + (setting("CLOCK_AHEAD_MS") + stepped_ms()) * 1000000 +
+    return read_ns(CLOCK_REALTIME) +
+           (setting("CLOCK_AHEAD_MS") + linked_ms("CLOCK_AHEAD_LINK")) * 1000000 +
            ran_ns / 1000000 * setting("CLOCK_GAINS_PPM");
+}
+
+static int64_t paused_wall_ns(void)
+{
+    static __thread int64_t paused_ms __attribute__((tls_model("initial-exec"))); /* no malloc */
+    int64_t pause_ms = linked_ms("CLOCK_PAUSE_LINK"), before_ns = wall_ns();
+    if (pause_ms == paused_ms)
+        return before_ns;
+    paused_ms = pause_ms;
+    usleep((useconds_t)llabs(pause_ms) * 1000);
+    return pause_ms > 0 ? before_ns : wall_ns();
 }
 
 int clock_gettime(clockid_t clock, struct timespec *ret_time)
 {
     int wall = clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE;
-    int64_t ns = wall ? wall_ns() : read_ns(clock);
+    int64_t ns = wall ? paused_wall_ns() : read_ns(clock);
     *ret_time = (struct timespec){ns / NS, ns % NS};
     return 0;
 }

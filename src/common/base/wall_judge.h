@@ -25,6 +25,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* A thread that is paused between its reads of the wall clock and the monotonic one sees a step
+ * that did not happen. So if their difference has changed by more than this, read both again. */
+#define WALL_REREAD_MS 20
+
 struct wall_judge { /* zeroed: nothing is known */
     bool alone;     /* there is no other node */
     bool known;     /* a majority has set the truth */

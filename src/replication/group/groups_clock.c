@@ -37,7 +37,7 @@ static int64_t mono_ms(const struct groups *gs)
 
 static int64_t own_ms(const struct groups *gs)
 {
-    return (int64_t)gs->shard->wall_ms - mono_ms(gs);
+    return gs->shard->wall_ahead_ms;
 }
 
 unsigned groups_drift_percent(const struct groups *gs)
@@ -47,7 +47,7 @@ unsigned groups_drift_percent(const struct groups *gs)
 
 uint64_t groups_clock_stamp(struct groups *gs)
 {
-    return hlc_stamp(gs->shard->wall_ms, groups_clock_bad(gs) ? CLOCK_OFF : 0);
+    return hlc_stamp((uint64_t)(own_ms(gs) + mono_ms(gs)), groups_clock_bad(gs) ? CLOCK_OFF : 0);
 }
 
 void groups_clock_heard(struct groups *gs, uint64_t node, uint64_t stamp, uint64_t arrived_us)

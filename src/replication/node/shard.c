@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "base/wall_judge.h"
 #include "node/config.h"
 #include "node/fenced_row.h"
 #include "node/latency.h"
@@ -33,6 +34,11 @@ static uint64_t first_stamp(const struct node *node, struct env *env)
     return node->hlc_floor + (env->ops->random(env) & FIRST_STAMP_MASK);
 }
 
+static inline int64_t ahead_ms(uint64_t wall_ms, uint64_t mono_us)
+{
+    return (int64_t)wall_ms - (int64_t)(mono_us / 1000);
+}
+
 int shard_create(struct node *node, struct env *env, unsigned id, struct engine *engine,
                  struct shard **ret_shard)
 {
@@ -50,6 +56,7 @@ int shard_create(struct node *node, struct env *env, unsigned id, struct engine 
         s->now_ms = node->start_wall_ms; /* the clock was set back since the last run */
     s->wall_ms = env->ops->now_wall_ms(env);
     s->now_us = env->ops->now_mono_us(env);
+    s->wall_ahead_ms = ahead_ms(s->wall_ms, s->now_us);
     s->slew_base_us = s->now_us;
     s->hlc = node->hlc_floor == 0 ? hlc_make() : hlc_resume(first_stamp(node, env));
     s->prng = prng_make(env->ops->random(env));
@@ -105,12 +112,23 @@ static void latency_end(struct shard *s, enum latency_event event, uint64_t begi
 
 /* --- turns --- */
 
+static uint64_t fresh_wall_ms(const struct shard *s)
+{
+    const struct env_ops *ops = s->env->ops;
+    return ops->now_wall_us != NULL ? ops->now_wall_us(s->env) / 1000 : ops->now_wall_ms(s->env);
+}
+
 /* now_ms follows the wall clock and never runs backwards. After the wall clock was set back it goes
  * on a little slower than real time until the two meet, so that times to live keep running
  * meanwhile. */
 static inline void clock_update(struct shard *s, uint64_t wall_ms)
 {
     uint64_t mono_us = s->env->ops->now_mono_us(s->env);
+    if (unlikely(llabs(ahead_ms(wall_ms, mono_us) - s->wall_ahead_ms) > WALL_REREAD_MS)) {
+        wall_ms = fresh_wall_ms(s);
+        mono_us = s->env->ops->now_mono_us(s->env);
+    }
+    s->wall_ahead_ms = ahead_ms(wall_ms, mono_us);
     /* The time since the last turn counts also if the wall clock has caught up meanwhile. */
     if (wall_ms + CLOCK_BEHIND_MS < s->now_ms || s->wall_ms + CLOCK_BEHIND_MS < s->now_ms) {
         uint64_t slewed_ms = (mono_us - s->slew_base_us) / CLOCK_SLEWED_MS_US;
@@ -135,10 +153,8 @@ static inline void clock_update(struct shard *s, uint64_t wall_ms)
 void shard_turn_late(struct shard *s)
 {
     uint64_t begin_us = shard_turn_us(s);
-    const struct env_ops *ops = s->env->ops;
     shard_write_out(s);
-    clock_update(s, ops->now_wall_us != NULL ? ops->now_wall_us(s->env) / 1000
-                                             : ops->now_wall_ms(s->env));
+    clock_update(s, fresh_wall_ms(s));
     s->late_us = s->now_us - begin_us;
 }
 

@@ -95,6 +95,9 @@ struct shard {
     uint64_t now_ms;  /* wall time of this turn: never runs backwards; expiry is judged by it */
     uint64_t now_us;  /* monotonic, of this turn */
     uint64_t wall_ms; /* the wall clock as it was then, set back or not */
+    /* The wall clock minus the monotonic one, at one moment. wall_ms may be another shard's, and
+     * then later than now_us. */
+    int64_t wall_ahead_ms;
     uint64_t slew_base_us;
     uint64_t late_us; /* how far shard_turn_late() has moved now_us in this turn */
     bool runs_long;   /* all members know WIRE_FEATURE_BUSY, so a long turn causes no election */

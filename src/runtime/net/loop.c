@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "base/wall_judge.h"
 #include "net/loop_private.h"
 #include "net/os.h"
 
@@ -31,10 +32,23 @@ static char wake_tag, guest_tag;
 /* Listeners and sockets share epoll's data pointer; the lowest bit tells listeners. */
 #define LISTENER_BIT 1u
 
-void loop_clock_update(struct loop *loop)
+static int64_t wall_ahead_ms(struct loop_times times)
+{
+    return (int64_t)times.wall_ms - (int64_t)(times.mono_us / 1000);
+}
+
+static void clocks_read(struct loop *loop)
 {
     loop->now.mono_us = os_mono_us();
     loop->now.wall_ms = os_wall_ms();
+}
+
+void loop_clock_update(struct loop *loop)
+{
+    int64_t before_ms = wall_ahead_ms(loop->now);
+    clocks_read(loop);
+    if (unlikely(llabs(wall_ahead_ms(loop->now) - before_ms) > WALL_REREAD_MS))
+        clocks_read(loop);
 }
 
 struct loop_times loop_now(const struct loop *loop)

@@ -25,10 +25,11 @@ static uint64_t queue_us(const struct raft_message *ask)
 /* Converts last_us to wall time. Returns 0, meaning no deadline, after a recent clock step. */
 static uint64_t wall_until_ms(struct reach *r, uint64_t last_us)
 {
+    uint64_t wall_ms = reach_wall_ms(r); /* first, so that a pause here cannot extend it */
     uint64_t now_us = front_now_us(r->front);
     if (!reach_clock_steady(r))
         return 0;
-    return reach_wall_ms(r) + (last_us > now_us ? (last_us - now_us) / 1000 : 0);
+    return wall_ms + (last_us > now_us ? (last_us - now_us) / 1000 : 0);
 }
 
 /* How much longer the asker will wait, or the maximum if that is unknown. */
