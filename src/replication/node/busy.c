@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/check.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/reader.h"
@@ -22,6 +23,7 @@
 struct sender {
     uint64_t node, shards, cap_us;
     uint64_t any_us, shard_us[NODE_SHARDS_MAX]; /* arrival times */
+    uint64_t unread_us;                         /* of the last busy_unread() */
 };
 
 struct busy {
@@ -80,6 +82,12 @@ static void record(struct busy *b, uint64_t node, unsigned shards, uint64_t mask
     SET(s->shards, shards);
 }
 
+static uint32_t own_cap_ms(const struct node *node)
+{
+    const struct settings *settings = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
+    return (uint32_t)settings->script_time_max + BUSY_SPARE_US / 1000;
+}
+
 struct busy_look busy_look(struct node *node, const struct busy_sample *samples, uint64_t now_us)
 {
     struct busy *b = node->busy;
@@ -107,8 +115,7 @@ struct busy_look busy_look(struct node *node, const struct busy_sample *samples,
     if (!works || node_disk_hung(node))
         return (struct busy_look){.again = again};
 
-    const struct settings *settings = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
-    uint32_t cap_ms = (uint32_t)settings->script_time_max + BUSY_SPARE_US / 1000;
+    uint32_t cap_ms = own_cap_ms(node);
     struct busy_look look = {.again = true, .signals = true, .stalled = stalled};
     bytes_put_u16(look.signal, (uint16_t)node->shards);
     bytes_put_u64(look.signal + 2, mask);
@@ -116,6 +123,12 @@ struct busy_look busy_look(struct node *node, const struct busy_sample *samples,
     if (stalled != 0)
         record(b, BUSY_SELF, node->shards, stalled, cap_ms, now_us);
     return look;
+}
+
+void busy_name_all(struct busy_look *look)
+{
+    CHECK(look->signals);
+    bytes_put_u64(look->signal + 2, UINT64_MAX >> (64 - bytes_get_u16(look->signal)));
 }
 
 bool busy_held_long(const struct node *node)
@@ -136,12 +149,20 @@ int busy_heard(struct node *node, uint64_t from, struct slice signal, uint64_t n
     return 0;
 }
 
+void busy_unread(struct node *node, uint64_t from, uint64_t now_us)
+{
+    const struct sender *s = find(node->busy, from);
+    record(node->busy, from, s != NULL ? (unsigned)s->shards : 1, 0, own_cap_ms(node), now_us);
+    SET(find(node->busy, from)->unread_us, now_us);
+}
+
 uint64_t busy_excuse_us(const struct node *node, uint64_t of, uint32_t group, uint64_t heard_us)
 {
     const struct sender *s = find(node->busy, of);
     if (s == NULL)
         return 0;
     uint64_t at_us = group == BUSY_ANY ? GET(s->any_us) : GET(s->shard_us[group % GET(s->shards)]);
-    uint64_t end_us = heard_us + GET(s->cap_us);
+    uint64_t unread_us = GET(s->unread_us), end_us = heard_us + GET(s->cap_us);
+    at_us = unread_us > at_us ? unread_us : at_us;
     return at_us < end_us || PLANTED(busy_without_cap) ? at_us : end_us;
 }

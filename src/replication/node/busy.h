@@ -6,6 +6,9 @@
  * 2. Receivers keep the time of the last signal for each remote shard (busy_heard()).
  * 3. Raft and requests count their timeouts from that time (busy_excuse_us()): it is an "excuse".
  *
+ * Input for a busy shard can make its node pause the links (net/peers.h), so that none of its
+ * shards gets messages. It then names all of them, and excuses the nodes that it does not read.
+ *
  * An excuse only delays giving up. It changes no term, vote, lease, promise or staleness bound, and
  * no deadline for beginning a write. So signals may be lost, late or repeated. Excuses end one cap
  * after the last real message, or an endless loop would keep its leaderships. A node that is dead,
@@ -15,7 +18,7 @@
  *
  *   u16 the sender's shard count | u64 the busy shards, a bit each | u32 the cap in ms
  *
- * One thread at a time may call busy_look() and busy_heard(). Any thread may read excuses. */
+ * One thread at a time may look and record. Any thread may read excuses. */
 #pragma once
 
 #include <stdbool.h>
@@ -52,10 +55,14 @@ struct busy_look {
 
 /* Takes one sample for each shard. */
 struct busy_look busy_look(struct node *node, const struct busy_sample *samples, uint64_t now_us);
+/* Makes the signal name every shard. */
+void busy_name_all(struct busy_look *look);
 /* Whether the last look found a held shard whose turn had lasted for 100 ms. From any thread. */
 bool busy_held_long(const struct node *node);
 /* Records a signal that has just arrived. ST_PROTOCOL: it is malformed. */
 int busy_heard(struct node *node, uint64_t from, struct slice signal, uint64_t now_us);
+/* Records that this node is too busy to read what `from` sends. That excuses all its shards. */
+void busy_unread(struct node *node, uint64_t from, uint64_t now_us);
 
 /* When the shard of node `of` that has `group` was last known to be busy, but at most one cap after
  * heard_us. Returns 0 if it never was. The result may be later than the caller's last clock

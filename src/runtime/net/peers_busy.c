@@ -3,12 +3,25 @@
 
 #define RENEW_US 2000000 /* how long after its arrival a signal may be renewed */
 
+static void excuse_paused_links(struct peers *p)
+{
+    list_foreach (at, &p->links.all) {
+        const struct peer_link *link = list_entry(at, struct peer_link, all_link);
+        if (link->paused && p->options.handlers.busy_unread != NULL)
+            p->options.handlers.busy_unread(p->options.ctx, link->handshake.peer.node);
+    }
+}
+
 bool peers_busy_look(struct peers *p)
 {
     if (p->options.handlers.busy_look == NULL)
         return false;
     struct busy_look look = p->options.handlers.busy_look(p->options.ctx);
     p->stalled = look.stalled;
+    if (look.signals && p->paused) {
+        busy_name_all(&look);
+        excuse_paused_links(p);
+    }
     size_t at = 0;
     uint64_t node;
     void *value;

@@ -47,6 +47,12 @@ static int on_busy_heard(void *ctx, uint64_t node, struct slice signal)
     return busy_heard(p->server->shared.node, node, signal, os_mono_us());
 }
 
+static void on_busy_unread(void *ctx, uint64_t node)
+{
+    const struct cluster_peers *p = ctx;
+    busy_unread(p->server->shared.node, node, os_mono_us());
+}
+
 static void on_datagram(void *ctx, const struct peer_address *from, struct slice bytes)
 {
     gossip_datagram(((struct cluster_peers *)ctx)->gossip, from, bytes);
@@ -321,6 +327,7 @@ int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]
                                                .copied = on_copied,
                                                .wants_tls = on_wants_tls,
                                                .busy_look = on_busy_look,
+                                               .busy_unread = on_busy_unread,
                                                .busy_heard = on_busy_heard,
                                                .tls_context = on_tls,
                                                .name = on_name};

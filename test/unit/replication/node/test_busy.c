@@ -75,6 +75,17 @@ static void test_a_blocked_shard_is_not_named(void **state)
     assert_false(busy_held_long(sender));
 }
 
+static void test_paused_links_excuse_all_shards(void **state)
+{
+    struct busy_look l = look(BUSY_TURN_US, 20000);
+    busy_unread(receiver, SENDER, NOW_US);
+    assert_int_equal(hear(SENDER, l, NOW_US + 1), 0); /* the first signal keeps that excuse */
+    assert_int_equal(busy_excuse_us(receiver, SENDER, 3, NOW_US - 1), NOW_US);
+    busy_name_all(&l);
+    assert_int_equal(hear(SENDER, l, NOW_US + 2), 0);
+    assert_int_equal(busy_excuse_us(receiver, SENDER, 3, NOW_US - 1), NOW_US + 2);
+}
+
 static void test_excuses_follow_the_senders_shards(void **state)
 {
     assert_int_equal(hear(SENDER, look(BUSY_TURN_US, 20000), NOW_US), 0);
@@ -124,9 +135,13 @@ static void test_malformed_signals(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_only_long_work_is_signalled),       TEST(test_a_blocked_shard_is_not_named),
-        TEST(test_excuses_follow_the_senders_shards), TEST(test_ordinary_load_is_no_own_excuse),
-        TEST(test_the_oldest_sender_is_replaced),     TEST(test_malformed_signals),
+        TEST(test_only_long_work_is_signalled),
+        TEST(test_a_blocked_shard_is_not_named),
+        TEST(test_paused_links_excuse_all_shards),
+        TEST(test_excuses_follow_the_senders_shards),
+        TEST(test_ordinary_load_is_no_own_excuse),
+        TEST(test_the_oldest_sender_is_replaced),
+        TEST(test_malformed_signals),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
