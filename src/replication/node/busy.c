@@ -149,11 +149,20 @@ int busy_heard(struct node *node, uint64_t from, struct slice signal, uint64_t n
     return 0;
 }
 
+static void record_unread(struct busy *b, uint64_t node, uint32_t cap_ms, uint64_t now_us)
+{
+    const struct sender *s = find(b, node);
+    if (s != NULL && s->cap_us / 1000 > cap_ms)
+        cap_ms = (uint32_t)(s->cap_us / 1000);
+    record(b, node, s != NULL ? (unsigned)s->shards : 1, 0, cap_ms, now_us);
+    SET(find(b, node)->unread_us, now_us);
+}
+
 void busy_unread(struct node *node, uint64_t from, uint64_t now_us)
 {
-    const struct sender *s = find(node->busy, from);
-    record(node->busy, from, s != NULL ? (unsigned)s->shards : 1, 0, own_cap_ms(node), now_us);
-    SET(find(node->busy, from)->unread_us, now_us);
+    record_unread(node->busy, from, own_cap_ms(node), now_us);
+    /* This tells leaders here that the answers they read next may be old. */
+    record_unread(node->busy, BUSY_SELF, own_cap_ms(node), now_us);
 }
 
 uint64_t busy_excuse_us(const struct node *node, uint64_t of, uint32_t group, uint64_t heard_us)

@@ -6,7 +6,7 @@
  * 2. Receivers keep the time of the last signal for each remote shard (busy_heard()).
  * 3. Raft and requests count their timeouts from that time (busy_excuse_us()): it is an "excuse".
  *
- * Input for a busy shard can make its node pause the links (net/peers.h), so that none of its
+ * Input for a stalled shard can make its node pause the links (net/peers.h), so that none of its
  * shards gets messages. It then names all of them, and excuses the nodes that it does not read.
  *
  * An excuse only delays giving up. It changes no term, vote, lease, promise or staleness bound, and
@@ -61,7 +61,8 @@ void busy_name_all(struct busy_look *look);
 bool busy_held_long(const struct node *node);
 /* Records a signal that has just arrived. ST_PROTOCOL: it is malformed. */
 int busy_heard(struct node *node, uint64_t from, struct slice signal, uint64_t now_us);
-/* Records that this node is too busy to read what `from` sends. That excuses all its shards. */
+/* Records that this node is too busy to read what `from` sends. That excuses all shards of both,
+ * even if `from` dies meanwhile. */
 void busy_unread(struct node *node, uint64_t from, uint64_t now_us);
 
 /* When the shard of node `of` that has `group` was last known to be busy, but at most one cap after

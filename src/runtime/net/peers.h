@@ -67,7 +67,7 @@ struct peers_handlers {
     void (*turn)(void *ctx);                  /* at each turn's end */
     struct busy_look (*busy_look)(void *ctx); /* at each tick; see node/busy.h */
     int (*busy_heard)(void *ctx, uint64_t node, struct slice signal); /* negative: it is garbage */
-    void (*busy_unread)(void *ctx, uint64_t node); /* at each busy tick while its link is paused */
+    void (*busy_unread)(void *ctx, uint64_t node); /* its link is paused, and a shard stalled */
     /* The certificate for one link, a reference; not NULL unless `tls` is off. */
     struct tls_context *(*tls_context)(void *ctx);
     /* What people call the node, for log lines; may be NULL. */

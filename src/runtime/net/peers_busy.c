@@ -18,7 +18,7 @@ bool peers_busy_look(struct peers *p)
         return false;
     struct busy_look look = p->options.handlers.busy_look(p->options.ctx);
     p->stalled = look.stalled;
-    if (look.signals && p->paused) {
+    if (look.stalled != 0 && p->paused) {
         busy_name_all(&look);
         excuse_paused_links(p);
     }

@@ -81,6 +81,7 @@ static void test_paused_links_excuse_all_shards(void **state)
     busy_unread(receiver, SENDER, NOW_US);
     assert_int_equal(hear(SENDER, l, NOW_US + 1), 0); /* the first signal keeps that excuse */
     assert_int_equal(busy_excuse_us(receiver, SENDER, 3, NOW_US - 1), NOW_US);
+    assert_int_equal(busy_excuse_us(receiver, BUSY_SELF, 3, NOW_US - 1), NOW_US);
     busy_name_all(&l);
     assert_int_equal(hear(SENDER, l, NOW_US + 2), 0);
     assert_int_equal(busy_excuse_us(receiver, SENDER, 3, NOW_US - 1), NOW_US + 2);
