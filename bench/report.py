@@ -415,7 +415,7 @@ def huge_etcd(part: Result) -> Blocks:
                                              those of the other partitions, which a stall of its node would cause."""
     return [text(f"""Three nodes with `{part['flags']}` are filled through the etcd port. At each size `load {part['command']}`
                  overwrites keys twice. The second run is measured, while compaction frees the versions that the first has replaced.
-                 Elections are counted from the start of the filling. {single}"""),
+                 Each figure is measured once. Elections are counted from the start of the filling. {single}"""),
             table(["GiB of values", "GiB with old versions", "Puts/s", "p99 ms", "Largest resident set of a node, MiB", "Elections"],
                   rows, labels=0)]
 
@@ -438,7 +438,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
 SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"
-ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run
+ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run, and have no peer
 
 
 def setup(machine: Result) -> Blocks:
@@ -546,7 +546,8 @@ def page(results: Result, earlier: str = "") -> str:
     sections = {}
     for name, (heading, section) in SECTIONS.items():
         if part := results["parts"].get(name):
-            sections[name] = "\n\n".join(with_origin(section(part), origin))
+            own = [line for line in origin if name not in ON_REQUEST or not line.startswith("Peers:")]
+            sections[name] = "\n\n".join(with_origin(section(part), own))
         elif heading in kept or name not in ON_REQUEST:
             sections[name] = kept.get(heading, UNMEASURED)
     sections["headline"] = with_quotes(sections)
