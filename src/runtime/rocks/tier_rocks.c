@@ -156,8 +156,9 @@ static int rocks_iter(struct tier *t, struct tier_snapshot *s, struct slice star
         rocksdb_readoptions_set_fill_cache(it->read, 0);
         if (!(flags & TIER_ITER_PAGE))
             rocksdb_readoptions_set_readahead_size(it->read, SCAN_READAHEAD_BYTES);
-        rocksdb_readoptions_set_background_purge_on_iterator_cleanup(it->read, 1);
     }
+    /* It may be the last user of gigabytes of files, and a shard may close it. */
+    rocksdb_readoptions_set_background_purge_on_iterator_cleanup(it->read, 1);
     rocks_errors_begin();
     it->it = rocksdb_create_iterator(r->db, it->read); /* opens the files of level 0 */
     it->st = rocks_status(r, rocks_errors_end());

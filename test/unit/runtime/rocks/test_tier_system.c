@@ -6,6 +6,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <sys/prctl.h>
@@ -38,6 +39,18 @@ ssize_t write(int fd, const void *data, size_t len)
         return -1;
     }
     return syscall(SYS_write, fd, data, len);
+}
+
+static _Atomic unsigned tables_deleted;
+static _Thread_local unsigned tables_deleted_here;
+
+/* Overrides libc's unlink() likewise. */
+int unlink(const char *path)
+{
+    bool is_table = strstr(path, ".sst") != NULL;
+    tables_deleted += is_table;
+    tables_deleted_here += is_table;
+    return unlinkat(AT_FDCWD, path, 0);
 }
 
 struct fixture {
@@ -334,12 +347,45 @@ static void test_no_rewrite_by_itself(void **state)
     finish(&f);
 }
 
+static void wait_for_deletes(unsigned by_other_threads)
+{
+    for (unsigned i = 0; tables_deleted - tables_deleted_here < by_other_threads; i++) {
+        assert_true(i < WAIT_TURNS);
+        sleep_ms(20);
+    }
+}
+
+/* An iterator keeps the files that a compaction has replaced. Deleting them can take seconds. */
+static void test_iterator_leaves_deletes_to_others(void **state)
+{
+    enum { HELD = LEVEL0 - 1 };
+    struct fixture f = {0};
+    struct tier_iter *it;
+    start(&f);
+    tables_deleted = tables_deleted_here = 0;
+    for (unsigned i = 0; i < HELD; i++)
+        assert_int_equal(put_bulk(&f, i, true), 0);
+    const struct slice all = slice_make(NULL, 0);
+    assert_int_equal(f.tier->ops->iter(f.tier, NULL, all, all, 0, &it), 0);
+    for (unsigned i = HELD; i < 3 * LEVEL0; i++)
+        assert_int_equal(put_bulk(&f, i, true), 0);
+    wait_for_deletes(1);
+    unsigned here = tables_deleted_here, elsewhere = tables_deleted - here;
+    f.tier->ops->iter_close(it);
+    assert_int_equal(tables_deleted_here, here);
+    wait_for_deletes(elsewhere + 1);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_locked_by_another), /* first: before there are threads */
-        cmocka_unit_test(test_no_rewrite_by_itself), cmocka_unit_test(test_quota),
-        cmocka_unit_test(test_compactions_rest),     cmocka_unit_test(test_files_bounded),
+        cmocka_unit_test(test_no_rewrite_by_itself),
+        cmocka_unit_test(test_quota),
+        cmocka_unit_test(test_compactions_rest),
+        cmocka_unit_test(test_files_bounded),
+        cmocka_unit_test(test_iterator_leaves_deletes_to_others),
         cmocka_unit_test(test_descriptors_again), /* last: it may leave a limit behind */
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
