@@ -5,6 +5,7 @@
 #include "cluster_rig.h"
 #include "ring/slot.h"
 #include "sim/world/process_private.h"
+#include "store/engine_limit.h"
 
 static struct cluster_host *host(unsigned i)
 {
@@ -351,6 +352,60 @@ static void test_difference_with_who_is_away(void **state)
     rig_end(&rig);
 }
 
+/* Each command also needs a row that none has needed before. */
+static void prepare_new_row(struct group_machine *base, struct group_apply *apply,
+                            struct slice command)
+{
+    const struct key key = group_key(apply->group, bytes_get_u32(command.data), command);
+    machine_prepare(base, apply, command);
+    group_need(apply, &key);
+}
+
+/* The most entries that wait in one of the node's groups, of those that it leads or follows. */
+static uint64_t backlog_of(unsigned node, bool led)
+{
+    const struct group *g;
+    uint64_t most = 0;
+    for (uint32_t at = 0; (g = groups_next(host(node)->groups, &at)) != NULL;) {
+        struct group_status status;
+        group_status(g, &status);
+        if (group_leads(g) == led && status.raft.last_index - status.raft.applied > most)
+            most = status.raft.last_index - status.raft.applied;
+    }
+    return most;
+}
+
+/* After a pause a node soon has the whole log, but its disk is slow to give it the rows. */
+static void test_backlog_gets_no_leadership(void **state)
+{
+    enum { FEW = 20, READ_US = 100000, STEP_MS = 50 };
+    static struct group_machine reading = {.prepare = prepare_new_row, .apply = machine_apply};
+    rig_start(&rig, 13);
+    rig.sim.machine = &reading;
+    rig.sim.log_keep_bytes = 10 << 20;
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 20000);
+    rig.loading = true;
+    rig_run(&rig, 2000);
+    shard_flush(host(1)->shard);
+    rig_run(&rig, 2000);
+    engine_saturate(host(1)->shard->engine);
+    process_tier_cached(rig.sim.p[1], 0);
+    rig.sim.p[1]->options.work_mean_us = READ_US;
+    process_pause(rig.sim.p[1], 15000000);
+    rig_run(&rig, 15000);
+    rig.loading = false;
+    rig_run(&rig, 2000);
+    assert_true(backlog_of(1, false) > 10 * FEW);
+    for (unsigned ms = 0; leads(1) == 0 || backlog_of(1, false) > 0; ms += STEP_MS) {
+        assert_true(ms < 120000);
+        rig_run(&rig, STEP_MS);
+        assert_in_range(backlog_of(1, true), 0, FEW);
+    }
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -364,6 +419,7 @@ int main(void)
         cmocka_unit_test(test_quorum_flushes_fail),
         cmocka_unit_test(test_difference_found_by_who_died),
         cmocka_unit_test(test_difference_with_who_is_away),
+        cmocka_unit_test(test_backlog_gets_no_leadership),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -289,6 +289,46 @@ static void test_cold_cache_shrinks_in_batches(void **state)
     rig_end(&rig);
 }
 
+/* A follower that was paused gets many entries at once. Their rows are in the page cache, but it
+ * reads only a few of them in each turn. */
+static void test_backlog_makes_no_long_turn(void **state)
+{
+    enum { KEYS = 2 * ROWS, ENTRY_KEYS = 100, PAUSE_US = 500000, STEP_US = 5, TURN_READS = 64 };
+    static char line[ENTRY_KEYS * 16];
+    struct client *c = start_with_cold_rows();
+    client_expect(c, "EVAL \"for i = 1,2000 do redis.call('SET','{t}'..i,i) end\" 0", "$-1\r\n");
+    push_out(c);
+    push_out(c);
+    unsigned group = slot_partition(slot_of(slice_str("t")), PARTITIONS);
+    unsigned leader = leader_of(&rig, group);
+    struct shard_rig *follower = &host_of(&rig, leader == 2 ? 3 : 2)->on;
+    process_tier_cached(follower->p, 100);
+    process_pause(follower->p, PAUSE_US);
+    struct engine_stats before, after;
+    engine_stats(follower->engine, &before);
+    for (unsigned k = 0; k < KEYS; k += ENTRY_KEYS) {
+        size_t len = (size_t)snprintf(line, sizeof(line), "DEL");
+        for (unsigned n = 1; n <= ENTRY_KEYS; n++)
+            len += (size_t)snprintf(line + len, sizeof(line) - len, " {t}%u", k + n);
+        client_expect(c, line, ":100\r\n");
+    }
+    uint64_t last = group_applied(groups_find(host_of(&rig, leader)->on.groups, group));
+    for (unsigned us = 0; group_applied(groups_find(follower->groups, group)) < last;
+         us += STEP_US) {
+        assert_true(us < 4 * PAUSE_US);
+        uint64_t reads = engine_inline_reads(follower->engine);
+        uint64_t turn = follower->shard->turn;
+        rig_run(&rig, STEP_US);
+        assert_in_range(engine_inline_reads(follower->engine) - reads, 0,
+                        TURN_READS * (follower->shard->turn - turn));
+    }
+    engine_stats(follower->engine, &after);
+    assert_true(after.tier_reads_inline - before.tier_reads_inline > ROWS / 2);
+    assert_true(after.tier_reads_background > before.tier_reads_background);
+    client_free(c);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -299,6 +339,7 @@ int main(void)
         cmocka_unit_test(test_rows_found_on_the_way),
         cmocka_unit_test(test_cold),
         cmocka_unit_test(test_cold_cache_shrinks_in_batches),
+        cmocka_unit_test(test_backlog_makes_no_long_turn),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

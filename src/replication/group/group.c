@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "group/group_backlog.h"
 #include "group/group_pins.h"
 #include "group/group_repair.h"
 #include "raft/bond.h"
@@ -187,6 +188,8 @@ void group_pass(struct group *g)
     if (g->state == GROUP_RUNNING && !g->doomed) {
         if (!g->resting)
             group_apply_ready(g);
+        if (unlikely(g->work->rows.left > 0 || g->pressed))
+            group_backlog_waits(g);
         if (likely(!group_barrier_waits(g)))
             group_flush_entry(g);
     }

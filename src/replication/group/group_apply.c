@@ -26,6 +26,7 @@
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "group/group_backlog.h"
 #include "group/group_barrier.h"
 #include "group/group_pins.h"
 #include "group/group_repair.h"
@@ -275,7 +276,8 @@ void group_need(struct group_apply *apply, const struct key *key)
         return;
     }
     rows->done = on_rows;
-    apply->missing += cold_rows_ask(rows, g->shard->engine, key);
+    apply->missing += group_applies_own(apply) ? cold_rows_ask(rows, g->shard->engine, key)
+                                               : group_backlog_ask(g, key);
     if (unlikely(g->of->keeper == g) && !g->work->large.yields_rows)
         engine_fetch_urge(g->shard->engine, key);
 }

@@ -224,6 +224,8 @@ struct groups {
     struct raft_actions actions;
     const struct group_apply *applying; /* NULL: no command is being applied */
     const struct group *keeper;         /* only its entry may fetch rows (group_large.h); or NULL */
+    uint64_t reads_before;              /* engine_inline_reads() at the end of the last turn */
+    uint64_t backlog_reads;             /* of those since, the ones by group_backlog_ask() */
     struct buffer result;
     struct wire_refusals refusals;
     struct groups_counters counters;

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "group/group_backlog.h"
 #include "group/group_prefetch.h"
 #include "group/group_private.h"
 #include "node/busy.h"
@@ -539,6 +540,7 @@ void groups_turn(struct groups *gs)
         shard_flush(s);
     }
     gs->in_turn = false;
+    groups_backlog_turn_end(gs);
     bool room = groups_room(gs, 0);
     arm(gs, !list_empty(&gs->busy) || quorums_busy(gs) || !list_empty(&gs->finished) ||
                 s->late_us != 0 || (room && groups_rewrite_idle(gs)));

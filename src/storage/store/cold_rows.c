@@ -72,6 +72,15 @@ bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *k
     return true;
 }
 
+bool cold_rows_fetch(struct cold_rows *rows, struct engine *e, const struct key *key)
+{
+    struct record record;
+    if (engine_peek(e, key, &record) != ST_COLD)
+        return false;
+    engine_fetch(e, key, wait_add(rows, on_row));
+    return true;
+}
+
 void cold_rows_ask_ahead(struct cold_rows *rows, struct engine *e, const struct key *key)
 {
     if (engine_reads_ahead(e))

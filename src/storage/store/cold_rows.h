@@ -20,6 +20,8 @@ struct cold_rows {
 /* Starts reading the row, or a sieve's rows if `key` is its ticket (engine_sieve.h). Returns false
  * if no disk read is needed. Never calls done() synchronously. */
 bool cold_rows_ask(struct cold_rows *rows, struct engine *e, const struct key *key);
+/* The same for a row, but leaves it to the read threads even if it could be read inline. */
+bool cold_rows_fetch(struct cold_rows *rows, struct engine *e, const struct key *key);
 /* Also waits for a cold row that may be needed later, if engine_reads_ahead(). A failure to read it
  * is not reported. */
 void cold_rows_ask_ahead(struct cold_rows *rows, struct engine *e, const struct key *key);

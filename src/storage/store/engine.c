@@ -198,6 +198,11 @@ int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_
     return engine_look(e, key, ret_record);
 }
 
+uint64_t engine_inline_reads(const struct engine *e)
+{
+    return e->counted.tier_reads_inline;
+}
+
 uint64_t engine_ahead_bytes_max(const struct engine *e)
 {
     return e->options.cache_bytes / 4;

@@ -110,6 +110,7 @@ int engine_peek(struct engine *e, const struct key *key, struct record *ret_reco
 #define ENGINE_INLINE_READS_MAX 256
 int engine_look_bounded(struct engine *e, const struct key *key, unsigned *tier_reads,
                         struct record *ret_record);
+uint64_t engine_inline_reads(const struct engine *e); /* since its start */
 /* How much one request may fetch in case it needs it: a share of the cache. */
 uint64_t engine_ahead_bytes_max(const struct engine *e);
 

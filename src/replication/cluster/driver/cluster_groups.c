@@ -1,4 +1,5 @@
 /* Answers the replicas' queries about the cluster (struct groups_cluster) from the shard's view. */
+#include "cluster/driver/cluster_heal.h"
 #include "cluster/state/cluster_flushes.h"
 #include "cluster/state/cluster_setting.h"
 #include "cluster/view/cluster_view.h"
@@ -158,4 +159,5 @@ const struct groups_cluster cluster_of_groups = {
     .knows_auto = knows_auto,
     .pulses = pulses,
     .fit = fit,
+    .behind = cluster_heal_behind,
 };

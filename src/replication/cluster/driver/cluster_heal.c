@@ -92,8 +92,8 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
     uint8_t what = reader_u8(&in);
     unsigned place = reader_u16(&in);
     uint64_t detail = reader_u64(&in);
-    if (body.len != BODY_BYTES || s->node->damage == NULL || !cluster_view_clustered(s->view) ||
-        place >= s->node->places)
+    if (body.len != BODY_BYTES || (s->node->damage == NULL && what != BEHIND) ||
+        !cluster_view_clustered(s->view) || place >= s->node->places)
         return;
     struct node_heal *heal = &s->node->parts[place].heal;
     if (what == DAMAGED || what == BEHIND)
@@ -121,6 +121,18 @@ static void tell(const struct shard *s, uint8_t what, unsigned place, const stru
     for (unsigned i = 0; i < row->owners.count; i++)
         if (row->owners.list[i].node != s->view->self)
             groups_tell(s->node->groups[s->id], row->owners.list[i].node, &m);
+}
+
+void cluster_heal_behind(const struct shard *s, unsigned place)
+{
+    CHECK(place < s->node->places);
+    struct node_heal *heal = &s->node->parts[place].heal;
+    /* At the others, BEHIND would take DAMAGED back. */
+    if (heal->damaged || s->now_us < heal->behind_us || !cluster_view_clustered(s->view))
+        return;
+    const struct ring_row row = row_of(s, place);
+    heal->behind_us = s->now_us + STEP_US;
+    tell(s, BEHIND, place, &row, row.epoch);
 }
 
 /* Whether the replica here is the one that the row names, and has received the partition's rows.

@@ -27,6 +27,8 @@
 
 void cluster_heal_look(struct cluster_shard *cs); /* after the shard has looked at its replicas */
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body);
+/* Says BEHIND for a replica that is whole, but has much to apply (group/group_backlog.h). */
+void cluster_heal_behind(const struct shard *s, unsigned place);
 /* Whether that other owner was lately said to be damaged or outdated. */
 bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node);
 bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node); /* or behind */

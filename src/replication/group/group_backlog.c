@@ -1,0 +1,42 @@
+#include "group/group_backlog.h"
+
+#include "group/group_private.h"
+
+#define TURN_READS     64   /* the least budget, for all groups of a shard together */
+#define BEHIND_ENTRIES 16   /* a replica is behind if more than these wait, */
+#define BEHIND_MS      1000 /* and its rows are this much older than its log */
+
+static bool is_spent(const struct group *g, uint64_t reads)
+{
+    const struct groups *gs = g->of;
+    if (likely(gs->backlog_reads < TURN_READS))
+        return false;
+    uint64_t others = reads - gs->reads_before - gs->backlog_reads;
+    unsigned members = group_config(g)->count, followers = members > 0 ? members - 1 : 0;
+    return gs->backlog_reads >= TURN_READS + followers * others;
+}
+
+bool group_backlog_ask(struct group *g, const struct key *key)
+{
+    struct engine *e = g->shard->engine;
+    uint64_t reads = engine_inline_reads(e);
+    if (is_spent(g, reads))
+        return cold_rows_fetch(&g->work->rows, e, key);
+    bool is_cold = cold_rows_ask(&g->work->rows, e, key);
+    g->of->backlog_reads += engine_inline_reads(e) - reads;
+    return is_cold;
+}
+
+void group_backlog_waits(struct group *g)
+{
+    const struct groups_cluster *of = g->of->options.of;
+    if (of != NULL && !g->leads && g->commit > g->applied + BEHIND_ENTRIES &&
+        hlc_wall_ms(g->log_stamp) > hlc_wall_ms(g->applied_stamp) + BEHIND_MS)
+        of->behind(g->shard, g->id);
+}
+
+void groups_backlog_turn_end(struct groups *gs)
+{
+    gs->reads_before = engine_inline_reads(gs->shard->engine);
+    gs->backlog_reads = 0;
+}

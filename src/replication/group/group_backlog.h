@@ -1,0 +1,20 @@
+/* A replica that gets entries faster than it can read their rows: after an absence, or while other
+ * leaders evict cold keys.
+ *
+ * - Clients limit a leader's own entries, but nothing limits those that arrive during a turn. If
+ *   all their rows were read inline, a long turn would cause a longer one. So each turn has a
+ *   budget for them, and the read threads fetch the rest. The budget grows with the shard's other
+ *   inline reads, so that it keeps up with leaders that are as busy.
+ * - Its log may be complete long before it is applied, and as a leader it would serve nothing until
+ *   then. So it tells the other owners that it is behind. It may still win an election. */
+#pragma once
+
+#include "group/group.h"
+
+struct groups;
+
+/* cold_rows_ask() for a row of another leader's entry. */
+bool group_backlog_ask(struct group *g, const struct key *key);
+/* Call whenever the next entry has to wait for rows, or for room in the table. */
+void group_backlog_waits(struct group *g);
+void groups_backlog_turn_end(struct groups *gs);
