@@ -375,10 +375,12 @@ static uint64_t backlog_of(unsigned node, bool led)
     return most;
 }
 
-/* After a pause a node soon has the whole log, but its disk is slow to give it the rows. */
-static void test_backlog_gets_no_leadership(void **state)
+enum { FEW = 20, STEP_MS = 50 };
+
+/* After a pause node 1 soon has the whole log, but its disk is slow to give it the rows. */
+static void start_with_backlog(void)
 {
-    enum { FEW = 20, READ_US = 100000, STEP_MS = 50 };
+    enum { READ_US = 100000 };
     static struct group_machine reading = {.prepare = prepare_new_row, .apply = machine_apply};
     rig_start(&rig, 13);
     rig.sim.machine = &reading;
@@ -398,6 +400,25 @@ static void test_backlog_gets_no_leadership(void **state)
     rig.loading = false;
     rig_run(&rig, 2000);
     assert_true(backlog_of(1, false) > 10 * FEW);
+}
+
+static void test_backlog_is_the_last_choice(void **state)
+{
+    start_with_backlog();
+    for (unsigned node = 2; node <= 3; node++) {
+        assert_in_range(backlog_of(1, true), 0, FEW);
+        assert_true(leads(node) > 0);
+        host(node)->node->grow_bytes = 0; /* its disk is full */
+        rig_run(&rig, 3000);
+        assert_int_equal(leads(node), 0);
+    }
+    assert_true(backlog_of(1, true) > FEW);
+    rig_end(&rig);
+}
+
+static void test_backlog_gets_no_leadership(void **state)
+{
+    start_with_backlog();
     for (unsigned ms = 0; leads(1) == 0 || backlog_of(1, false) > 0; ms += STEP_MS) {
         assert_true(ms < 120000);
         rig_run(&rig, STEP_MS);
@@ -420,6 +441,7 @@ int main(void)
         cmocka_unit_test(test_difference_found_by_who_died),
         cmocka_unit_test(test_difference_with_who_is_away),
         cmocka_unit_test(test_backlog_gets_no_leadership),
+        cmocka_unit_test(test_backlog_is_the_last_choice),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

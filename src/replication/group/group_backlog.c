@@ -6,10 +6,11 @@
 #define BEHIND_ENTRIES 16   /* a replica is behind if more than these wait, */
 #define BEHIND_MS      1000 /* and its rows are this much older than its log */
 
+/* An entry that has waited is exempt: further rounds would make it the keeper (group_large.h). */
 static bool is_spent(const struct group *g, uint64_t reads)
 {
     const struct groups *gs = g->of;
-    if (likely(gs->backlog_reads < TURN_READS))
+    if (likely(gs->backlog_reads < TURN_READS) || g->work->large.rows_index == g->applied + 1)
         return false;
     uint64_t others = reads - gs->reads_before - gs->backlog_reads;
     unsigned members = group_config(g)->count, followers = members > 0 ? members - 1 : 0;
@@ -32,7 +33,7 @@ void group_backlog_waits(struct group *g)
     const struct groups_cluster *of = g->of->options.of;
     if (of != NULL && !g->leads && g->commit > g->applied + BEHIND_ENTRIES &&
         hlc_wall_ms(g->log_stamp) > hlc_wall_ms(g->applied_stamp) + BEHIND_MS)
-        of->behind(g->shard, g->id);
+        of->tell_backlog(g->shard, g->id);
 }
 
 void groups_backlog_turn_end(struct groups *gs)

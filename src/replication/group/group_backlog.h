@@ -5,8 +5,8 @@
  *   all their rows were read inline, a long turn would cause a longer one. So each turn has a
  *   budget for them, and the read threads fetch the rest. The budget grows with the shard's other
  *   inline reads, so that it keeps up with leaders that are as busy.
- * - Its log may be complete long before it is applied, and as a leader it would serve nothing until
- *   then. So it tells the other owners that it is behind. It may still win an election. */
+ * - The replica may have the whole log long before it has applied it, and as a leader it would
+ *   serve nothing until then. So it tells the other owners, and leader balancing waits for it. */
 #pragma once
 
 #include "group/group.h"

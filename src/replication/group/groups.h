@@ -48,8 +48,8 @@ struct groups_cluster {
     bool (*pulses)(const struct shard *s, uint64_t node); /* it knows WIRE_FEATURE_PULSE */
     /* Asked only on a fenced node. */
     enum groups_fit (*fit)(const struct shard *s, uint64_t node);
-    /* Asks the other owners to hand this replica no leadership for some seconds. */
-    void (*behind)(const struct shard *s, unsigned place);
+    /* Asks the other owners to prefer another leader to this replica, for some seconds. */
+    void (*tell_backlog)(const struct shard *s, unsigned place);
 };
 
 struct groups_options {

@@ -112,9 +112,9 @@ struct node_part {
     struct node_heal {                                        /* cluster/driver/cluster_heal.c */
         uint64_t asked_us, sound_us, sound_node, sound_epoch; /* the other owners' last messages */
         struct node_said {
-            uint64_t node, damaged_us, unfit_us;
+            uint64_t node, damaged_us, unfit_us, backlog_us;
         } said[RING_REPLICAS_MAX]; /* by the owner's position when it was heard */
-        uint64_t step_us, lead_us, leave_us, behind_us; /* of its shard alone, as is: */
+        uint64_t step_us, lead_us, leave_us, backlog_us; /* of its shard alone, as is: */
         bool damaged;
     } heal;
     struct node_recovery {        /* cluster/driver/cluster_recovery.c; of its shard alone */

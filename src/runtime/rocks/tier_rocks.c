@@ -157,7 +157,7 @@ static int rocks_iter(struct tier *t, struct tier_snapshot *s, struct slice star
         if (!(flags & TIER_ITER_PAGE))
             rocksdb_readoptions_set_readahead_size(it->read, SCAN_READAHEAD_BYTES);
     }
-    /* It may be the last user of gigabytes of files, and a shard may close it. */
+    /* The iterator may be the last user of gigabytes of files, and a shard may close it. */
     rocksdb_readoptions_set_background_purge_on_iterator_cleanup(it->read, 1);
     rocks_errors_begin();
     it->it = rocksdb_create_iterator(r->db, it->read); /* opens the files of level 0 */

@@ -159,5 +159,5 @@ const struct groups_cluster cluster_of_groups = {
     .knows_auto = knows_auto,
     .pulses = pulses,
     .fit = fit,
-    .behind = cluster_heal_behind,
+    .tell_backlog = cluster_heal_tell_backlog,
 };

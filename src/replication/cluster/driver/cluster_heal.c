@@ -13,7 +13,7 @@
 #include "store/tier_damage.h"
 #include "wire/version.h"
 
-enum { DAMAGED = 2, SOUND = 3, BEHIND = 5, OUTDATED = 6 };
+enum { DAMAGED = 2, SOUND = 3, BEHIND = 5, OUTDATED = 6, BACKLOG = 7 };
 #define BODY_BYTES 11
 #define STEP_US    500000   /* between two messages, handovers or proposals for a partition */
 #define VALID_US   3000000  /* of a message */
@@ -73,15 +73,25 @@ bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node)
     return said != NULL && is_recent(s, DAMAGE_GET(said->unfit_us));
 }
 
-static void note_unfit(const struct shard *s, unsigned place, uint64_t node, bool damaged)
+bool cluster_heal_has_backlog(const struct shard *s, unsigned place, uint64_t node)
+{
+    const struct node_said *said = said_of(s, place, node);
+    return said != NULL && is_recent(s, DAMAGE_GET(said->backlog_us));
+}
+
+/* A BACKLOG takes back nothing that was said of the same node. */
+static void note(const struct shard *s, unsigned place, uint64_t node, uint8_t what)
 {
     CHECK(place < s->node->places);
     int at = owner_at(s, place, node);
     if (at < 0)
         return;
     struct node_said *said = &s->node->parts[place].heal.said[at];
-    DAMAGE_SET(said->damaged_us, damaged ? s->now_us : 0);
-    DAMAGE_SET(said->unfit_us, s->now_us);
+    if (what != BACKLOG || DAMAGE_GET(said->node) != node) {
+        DAMAGE_SET(said->damaged_us, what == DAMAGED ? s->now_us : 0);
+        DAMAGE_SET(said->unfit_us, what != BACKLOG ? s->now_us : 0);
+    }
+    DAMAGE_SET(said->backlog_us, what == BACKLOG ? s->now_us : 0);
     DAMAGE_SET(said->node, node);
 }
 
@@ -92,17 +102,17 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
     uint8_t what = reader_u8(&in);
     unsigned place = reader_u16(&in);
     uint64_t detail = reader_u64(&in);
-    if (body.len != BODY_BYTES || (s->node->damage == NULL && what != BEHIND) ||
+    if (body.len != BODY_BYTES || (s->node->damage == NULL && what != BACKLOG) ||
         !cluster_view_clustered(s->view) || place >= s->node->places)
         return;
     struct node_heal *heal = &s->node->parts[place].heal;
-    if (what == DAMAGED || what == BEHIND)
-        note_unfit(s, place, from, what == DAMAGED);
+    if (what == DAMAGED || what == BEHIND || what == BACKLOG)
+        note(s, place, from, what);
     if (what == DAMAGED && (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
     } else if (what == OUTDATED && owner_at(s, place, from) >= 0) {
-        note_unfit(s, place, detail, true);
+        note(s, place, detail, DAMAGED);
     } else if (what == SOUND) {
         DAMAGE_SET(heal->sound_node, from);
         DAMAGE_SET(heal->sound_epoch, detail);
@@ -123,16 +133,15 @@ static void tell(const struct shard *s, uint8_t what, unsigned place, const stru
             groups_tell(s->node->groups[s->id], row->owners.list[i].node, &m);
 }
 
-void cluster_heal_behind(const struct shard *s, unsigned place)
+void cluster_heal_tell_backlog(const struct shard *s, unsigned place)
 {
     CHECK(place < s->node->places);
     struct node_heal *heal = &s->node->parts[place].heal;
-    /* At the others, BEHIND would take DAMAGED back. */
-    if (heal->damaged || s->now_us < heal->behind_us || !cluster_view_clustered(s->view))
+    if (s->now_us < heal->backlog_us || !cluster_view_clustered(s->view))
         return;
     const struct ring_row row = row_of(s, place);
-    heal->behind_us = s->now_us + STEP_US;
-    tell(s, BEHIND, place, &row, row.epoch);
+    heal->backlog_us = s->now_us + STEP_US;
+    tell(s, BACKLOG, place, &row, row.epoch);
 }
 
 /* Whether the replica here is the one that the row names, and has received the partition's rows.
@@ -197,7 +206,8 @@ bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g)
     const struct ring_row row = row_of(cs->shard, group_id(g));
     bool any = false;
     for (unsigned i = 0; i < row.owners.count; i++)
-        any |= cluster_heal_unfit(cs->shard, group_id(g), row.owners.list[i].node);
+        any |= cluster_heal_unfit(cs->shard, group_id(g), row.owners.list[i].node) ||
+               cluster_heal_has_backlog(cs->shard, group_id(g), row.owners.list[i].node);
     return any && cluster_lead_away(cs, g, &row.owners, 0);
 }
 
@@ -220,7 +230,7 @@ static void hand_over(struct cluster_shard *cs, struct group *g, const struct ri
     for (unsigned i = 0; i < row->owners.count; i++) {
         const struct ring_replica *r = &row->owners.list[i];
         if (group_needs_snapshot(g, r->id)) {
-            note_unfit(s, group_id(g), r->node, true);
+            note(s, group_id(g), r->node, DAMAGED);
             tell(s, OUTDATED, group_id(g), row, r->node);
         }
         any_whole |= may_be_whole(s, g, r->node);

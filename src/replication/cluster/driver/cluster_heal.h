@@ -16,21 +16,25 @@
  *
  * Builds without WIRE_FEATURE_REPAIR heal Raft groups by the move too, so they get that answer.
  *
+ * A whole replica says BACKLOG while it has much to apply (group/group_backlog.h). Then it is only
+ * the last choice of a leader that must hand over.
+ *
  * The messages are repeated. They are a MESSAGE_CLUSTER_SIZES of a format that older builds
  * ignore:
  *
- *   u8 2 DAMAGED, 3 SOUND, 5 BEHIND | u16 place | u64 epoch of its row; little endian
- *   u8 6 OUTDATED                   | u16 place | u64 the owner's node */
+ *   u8 2 DAMAGED, 3 SOUND, 5 BEHIND, 7 BACKLOG | u16 place | u64 epoch of its row; little endian
+ *   u8 6 OUTDATED                              | u16 place | u64 the owner's node */
 #pragma once
 
 #include "cluster/driver/cluster_inner.h"
 
 void cluster_heal_look(struct cluster_shard *cs); /* after the shard has looked at its replicas */
 void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body);
-/* Says BEHIND for a replica that is whole, but has much to apply (group/group_backlog.h). */
-void cluster_heal_behind(const struct shard *s, unsigned place);
 /* Whether that other owner was lately said to be damaged or outdated. */
 bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node);
 bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node); /* or behind */
-/* If some owner is unfit, hands the leadership to one that is not. Returns whether it did. */
+void cluster_heal_tell_backlog(const struct shard *s, unsigned place);
+bool cluster_heal_has_backlog(const struct shard *s, unsigned place, uint64_t node);
+/* If some owner is unfit or has a backlog, hands the leadership to the best one that is fit.
+ * Returns whether it did. */
 bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g);
