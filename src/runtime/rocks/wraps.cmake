@@ -48,3 +48,12 @@ if(wrapped MATCHES BlockType)
   list(APPEND signature VERIFY_TAKES_BLOCK_TYPE)
 endif()
 set_property(SOURCE src/runtime/rocks/rocks_heal.cc PROPERTY COMPILE_DEFINITIONS ${signature})
+
+# rocks_purge.cc, only for a library that has the assertion which the wrapper avoids
+set(add_ranges
+  _ZN7rocksdb17CompactionOutputs12AddRangeDelsEPKNS_5SliceES3_RNS_24CompactionIterationStatsEbRKNS_21InternalKeyComparatorEmRS2_RK${std_string})
+execute_process(COMMAND grep -qF "smallest_ikey_seqnum == 0" ${ROCKSDB_STATIC} RESULT_VARIABLE status)
+if(status EQUAL 0)
+  rocksdb_wrap(compaction_job ${add_ranges})
+  set_property(SOURCE src/runtime/rocks/rocks_purge.cc PROPERTY COMPILE_DEFINITIONS ADD_RANGES="${add_ranges}")
+endif()

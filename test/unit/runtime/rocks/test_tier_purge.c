@@ -283,6 +283,77 @@ static void test_close_during_pass(void **state)
     finish(&f);
 }
 
+static void set_option(struct fixture *f, const char *name, const char *value)
+{
+    char *error = NULL;
+    rocksdb_set_options(rocks_of(f->tier)->db, 1, &name, &value, &error);
+    assert_null(error);
+}
+
+static void drop_partition(struct fixture *f, uint16_t partition)
+{
+    BUFFER_AUTO struct buffer first = {0}, end = {0};
+    row_key_encode(&first, partition, 0, 0, slice_make(NULL, 0));
+    row_key_encode(&end, partition, 1, 0, slice_make(NULL, 0));
+    const struct tier_range range = {buffer_slice(&first), buffer_slice(&end)};
+    assert_int_equal(f->tier->ops->drop_ranges(f->tier, &range, 1), 0);
+}
+
+/* As when a snapshot is installed: a range without rows is dropped, and then filled. Its tombstone
+ * gets sequence number 0, and begins a file above the last level (rocks_bugs.md). The second round
+ * drops rows of the last level, which must stay deleted. */
+static void test_dropped_range_without_rows(void **state)
+{
+    struct fixture f = {0};
+    start(&f);
+    rocksdb_t *db = rocks_of(f.tier)->db;
+    for (unsigned i = 0; i < 4; i++)
+        put(&f, i % 2 == 0 ? 1 : 3, ROWS, 0, 0);
+    rocksdb_compact_range(db, NULL, 0, NULL, 0); /* one file, around partition 2 */
+    set_option(&f, "disable_auto_compactions", "true");
+    set_option(&f, "max_bytes_for_level_base", "100000");
+    for (unsigned round = 1; round <= 2; round++) {
+        drop_partition(&f, 2);
+        put(&f, 2, ROWS / round, 0, 0);
+        rocksdb_compact_range(db, NULL, 0, NULL, 0);
+        assert_int_equal(rows_of(&f, 2), ROWS / round);
+        assert_int_equal(rows_of(&f, 1) + rows_of(&f, 3), 2 * ROWS);
+    }
+    finish(&f);
+}
+
+/* With real sizes, only gigabytes have levels between the first and the last. */
+static void test_drops_in_many_levels(void **state)
+{
+    enum { PARTITIONS = 32, STEPS = 400 };
+    unsigned rows[PARTITIONS] = {0};
+    struct tier_snapshot *snapshot = NULL;
+    struct prng p = prng_make(1);
+    struct fixture f = {0};
+    start(&f);
+    set_option(&f, "max_bytes_for_level_base", "200000");
+    set_option(&f, "max_bytes_for_level_multiplier", "3");
+    set_option(&f, "target_file_size_base", "100000");
+    for (unsigned step = 0; step < STEPS; step++) {
+        uint16_t partition = (uint16_t)prng_below(&p, PARTITIONS);
+        assert_int_equal(rows_of(&f, partition), rows[partition]);
+        if (prng_below(&p, 2) == 0) {
+            drop_partition(&f, partition);
+            rows[partition] = 0;
+        }
+        if (prng_below(&p, 2) == 0) {
+            unsigned count = 1 + (unsigned)prng_below(&p, ROWS);
+            put(&f, partition, count, 0, 0);
+            rows[partition] = count > rows[partition] ? count : rows[partition];
+        }
+        if (step % 40 == 10)
+            snapshot = f.tier->ops->snapshot(f.tier);
+        else if (step % 40 == 20)
+            f.tier->ops->snapshot_release(f.tier, snapshot);
+    }
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -293,6 +364,8 @@ int main(void)
         cmocka_unit_test(test_checkpoint_holds),
         cmocka_unit_test(test_deleted),
         cmocka_unit_test(test_dropped_generation),
+        cmocka_unit_test(test_dropped_range_without_rows),
+        cmocka_unit_test(test_drops_in_many_levels),
         cmocka_unit_test(test_close_during_pass),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
