@@ -2,9 +2,9 @@
 
 #include "group/group_private.h"
 
-#define TURN_READS     64   /* the least budget, for all groups of a shard together */
-#define BEHIND_ENTRIES 16   /* a replica is behind if more than these wait, */
-#define BEHIND_MS      1000 /* and its rows are this much older than its log */
+#define TURN_READS      64   /* the least budget, for all groups of a shard together */
+#define BACKLOG_ENTRIES 16   /* a replica has a backlog if more than these wait, */
+#define BACKLOG_MS      1000 /* and its rows are this much older than its log */
 
 /* An entry that has waited is exempt: further rounds would make it the keeper (group_large.h). */
 static bool is_spent(const struct group *g, uint64_t reads)
@@ -31,8 +31,8 @@ bool group_backlog_ask(struct group *g, const struct key *key)
 void group_backlog_waits(struct group *g)
 {
     const struct groups_cluster *of = g->of->options.of;
-    if (of != NULL && !g->leads && g->commit > g->applied + BEHIND_ENTRIES &&
-        hlc_wall_ms(g->log_stamp) > hlc_wall_ms(g->applied_stamp) + BEHIND_MS)
+    if (of != NULL && !g->leads && g->commit > g->applied + BACKLOG_ENTRIES &&
+        hlc_wall_ms(g->log_stamp) > hlc_wall_ms(g->applied_stamp) + BACKLOG_MS)
         of->tell_backlog(g->shard, g->id);
 }
 

@@ -154,20 +154,20 @@ void rocks_purge_range(rocksdb_t *db, const char *first, size_t first_len, const
 }
 
 #ifdef ADD_RANGES
-/* CompactionOutputs::AddRangeDels(), by wraps.cmake. It aborts if a file would begin with a range
- * tombstone of sequence number 0, which an ingest gives to one that overlaps no rows. Such a
- * tombstone hides nothing, so every level may drop it. The function uses `is_last_level` only to
- * drop those up to `oldest_snapshot`. */
+/* Wraps CompactionOutputs::AddRangeDels() (wraps.cmake). RocksDB aborts there if a file would begin
+ * with a range tombstone of sequence number 0, which an ingest gives to one that overlaps no rows.
+ * Such a tombstone hides nothing, so every level may drop it. RocksDB's function uses `bottommost`
+ * only to drop the tombstones up to `oldest_snapshot`. */
 using add_ranges = rocksdb::Status(void *, void *, void *, void *, bool, void *, uint64_t, void *,
                                    void *);
 add_ranges real_add_ranges __asm__("__real_" ADD_RANGES);
 add_ranges wrap_add_ranges __asm__("__wrap_" ADD_RANGES);
 
-rocksdb::Status wrap_add_ranges(void *outputs, void *start, void *end, void *stats,
-                                bool is_last_level, void *order, uint64_t oldest_snapshot,
-                                void *next_key, void *timestamp)
+rocksdb::Status wrap_add_ranges(void *outputs, void *start, void *end, void *stats, bool bottommost,
+                                void *order, uint64_t oldest_snapshot, void *next_key,
+                                void *timestamp)
 {
     return real_add_ranges(outputs, start, end, stats, true, order,
-                           is_last_level ? oldest_snapshot : 0, next_key, timestamp);
+                           bottommost ? oldest_snapshot : 0, next_key, timestamp);
 }
 #endif

@@ -16,8 +16,8 @@
  *
  * Builds without WIRE_FEATURE_REPAIR heal Raft groups by the move too, so they get that answer.
  *
- * A whole replica says BACKLOG while it has much to apply (group/group_backlog.h). Then it is only
- * the last choice of a leader that must hand over.
+ * A whole replica says BACKLOG while it has much to apply (group/group_backlog.h). Leader
+ * balancing then skips it, but a leader that must hand over may still choose it.
  *
  * The messages are repeated. They are a MESSAGE_CLUSTER_SIZES of a format that older builds
  * ignore:

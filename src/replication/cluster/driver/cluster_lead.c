@@ -55,7 +55,7 @@ static bool is_able(const struct cluster_peer *peer)
            !peer->draining && !peer->disk_short && !peer->disk_hung;
 }
 
-/* Like cluster_is_well(), but ignores clock and backlog. A transfer to a dead node holds writes
+/* Like cluster_is_well(), but ignores the node's clock. A transfer to a dead node holds writes
  * until it is given up, and gossip needs seconds to notice a death. So the link must be up, and the
  * replica must have answered in this term: heard_us starts as the time of the election. */
 static bool is_ready(const struct cluster_shard *cs, const struct group *g, uint64_t node,
@@ -76,8 +76,7 @@ static bool is_ready(const struct cluster_shard *cs, const struct group *g, uint
 bool cluster_is_well(const struct cluster_shard *cs, const struct group *g, uint64_t node,
                      uint64_t replica)
 {
-    return is_ready(cs, g, node, replica) && group_clock_fits(g, node) &&
-           !cluster_heal_has_backlog(cs->shard, group_id(g), node);
+    return is_ready(cs, g, node, replica) && group_clock_fits(g, node);
 }
 
 static uint64_t hash_members(const struct cluster_view *view)
@@ -216,18 +215,18 @@ static bool has_all(const struct group *g, uint64_t replica)
            match == status.raft.last_index;
 }
 
-/* Prefers a replica without a backlog, and then one with the whole log, since missing entries might
- * have to be read from the hung disk. With a failed disk this node acknowledges nothing, so even a
- * node with a wrong clock is a better leader: it uses the other nodes' time. */
+/* Prefers a replica with the whole log, since missing entries might have to be read from the hung
+ * disk. With a failed disk this node acknowledges nothing, so even a node with a wrong clock is a
+ * better leader: it uses the other nodes' time. Otherwise a replica with a backlog comes last. */
 bool cluster_lead_away(struct cluster_shard *cs, struct group *g, const struct ring_set *owners,
                        unsigned first)
 {
-    unsigned count = owners->count,
-             tries = node_disk_failed(cs->shard->node) ? 8 * count : 4 * count;
-    for (unsigned i = 0; i < tries; i++) {
+    unsigned count = owners->count;
+    bool failed = node_disk_failed(cs->shard->node);
+    for (unsigned i = 0; i < 4 * count; i++) {
         const struct ring_replica *r = &owners->list[(first + i) % count];
-        unsigned round = i / count;
-        bool any_log = round % 2 == 1, any_backlog = round / 2 % 2 == 1, any_clock = round >= 4;
+        bool any_log = i / count % 2 == 1, last_resort = i / count >= 2;
+        bool any_clock = failed && last_resort, any_backlog = failed || last_resort;
         if (r->node != cs->shard->view->self && is_ready(cs, g, r->node, r->id) &&
             raft_config_votes(group_config(g), r->id) && (any_log || has_all(g, r->id)) &&
             (any_backlog || !cluster_heal_has_backlog(cs->shard, group_id(g), r->node)) &&
@@ -261,5 +260,5 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
     if (group_copies(g))
         return false;
     return !kept && to->node != cs->shard->view->self && cluster_is_well(cs, g, to->node, to->id) &&
-           group_transfer(g, to->id) == 0;
+           !cluster_heal_has_backlog(cs->shard, place, to->node) && group_transfer(g, to->id) == 0;
 }

@@ -339,10 +339,12 @@ static bool hands_on(struct cluster_shard *cs, const struct ring_row *row, struc
     const struct ring_set *to = fewer ? &row->owners : &row->other;
     if (row->stage != RING_JOINT || (raft_config_find(target, status.id) != NULL) != fewer)
         return false;
-    for (unsigned i = 0; i < to->count; i++) {
-        const struct ring_replica *r = &to->list[i];
+    for (unsigned i = 0; i < 2u * to->count; i++) {
+        const struct ring_replica *r = &to->list[i % to->count];
         if (fewer && raft_config_find(target, r->id) != NULL)
             continue;
+        if (i < to->count && cluster_heal_has_backlog(cs->shard, group_id(g), r->node))
+            continue; /* until the second round */
         if (raft_config_votes(group_config(g), r->id) && cluster_is_well(cs, g, r->node, r->id)) {
             int st = group_transfer(g, r->id);
             return st == 0 || st == ST_AGAIN;

@@ -285,9 +285,7 @@ static void test_close_during_pass(void **state)
 
 static void set_option(struct fixture *f, const char *name, const char *value)
 {
-    char *error = NULL;
-    rocksdb_set_options(rocks_of(f->tier)->db, 1, &name, &value, &error);
-    assert_null(error);
+    assert_int_equal(rocks_set_option(rocks_of(f->tier), name, value), 0);
 }
 
 static void drop_partition(struct fixture *f, uint16_t partition)
@@ -311,7 +309,9 @@ static void test_dropped_range_without_rows(void **state)
         put(&f, i % 2 == 0 ? 1 : 3, ROWS, 0, 0);
     rocksdb_compact_range(db, NULL, 0, NULL, 0); /* one file, around partition 2 */
     set_option(&f, "disable_auto_compactions", "true");
+    drop_partition(&f, 2); /* at level 0; its compaction below has no output */
     set_option(&f, "max_bytes_for_level_base", "100000");
+    rocksdb_compact_range(db, NULL, 0, NULL, 0);
     for (unsigned round = 1; round <= 2; round++) {
         drop_partition(&f, 2);
         put(&f, 2, ROWS / round, 0, 0);
@@ -351,6 +351,9 @@ static void test_drops_in_many_levels(void **state)
         else if (step % 40 == 20)
             f.tier->ops->snapshot_release(f.tier, snapshot);
     }
+    rocksdb_compact_range(rocks_of(f.tier)->db, NULL, 0, NULL, 0);
+    for (unsigned partition = 0; partition < PARTITIONS; partition++)
+        assert_int_equal(rows_of(&f, (uint16_t)partition), rows[partition]);
     finish(&f);
 }
 
