@@ -263,10 +263,7 @@ static void view_make(struct cluster *c)
         CHECK(cluster_state_decode(buffer_slice(&c->newest), &state) == 0); /* once before */
     else
         state = cluster_state_create();
-    if (cluster_state_features(state) & WIRE_FEATURES_FENCED) /* before anything acts on it */
-        shard_fence_directory(c->shard);
-    if (cluster_state_features(state) >> WIRE_FEATURE_MAXSIZE & 1)
-        shard_fence_for_size_limits(c->shard);
+    cluster_mark_directory(c, state); /* it may come from a peer or a snapshot, not an entry */
     v->state = state;
     v->election_ms = (uint32_t)cluster_setting(state, CLUSTER_SETTING_ELECTION_TIMEOUT);
     if (cluster_state_id(state) == 0 && cluster_founding_timed(c->founding))

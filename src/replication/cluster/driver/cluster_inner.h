@@ -307,6 +307,8 @@ void cluster_machine_turn(struct cluster *c); /* reads the row, writes it where 
 void cluster_machine_load(struct cluster *c); /* reads it only: at a start */
 /* A state; an older one is dropped. */
 void cluster_newest_take(struct cluster *c, struct slice bytes, uint64_t epoch);
+/* Marks the data directory for the state's features. Call it before the state is stored or used. */
+void cluster_mark_directory(struct cluster *c, const struct cluster_state *s);
 
 /* --- cluster_ask.c --- */
 

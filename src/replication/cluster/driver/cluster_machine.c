@@ -49,8 +49,8 @@ void cluster_newest_take(struct cluster *c, struct slice bytes, uint64_t epoch)
     cluster_wake(c);
 }
 
-/* Before the state is stored. With these features on, no older build can be a member. */
-static void upgrade_for(struct cluster *c, const struct cluster_state *s)
+/* With these features on, no older build can be a member. */
+void cluster_mark_directory(struct cluster *c, const struct cluster_state *s)
 {
     const uint64_t newer = UINT64_C(1) << WIRE_FEATURE_TYPES | UINT64_C(1) << WIRE_FEATURE_HOMES |
                            UINT64_C(1) << WIRE_FEATURE_NUMBERS |
@@ -127,7 +127,7 @@ static void machine_apply(struct group_machine *machine, struct group_apply *app
     c->applied = true;
     BUFFER_AUTO struct buffer bytes = {0};
     cluster_state_encode(&bytes, c->log);
-    upgrade_for(c, c->log);
+    cluster_mark_directory(c, c->log);
     cluster_libraries_note(c->shard->node, c->log);
     group_put(apply, &key, buffer_slice(&bytes), 0);
     cluster_newest_take(c, buffer_slice(&bytes), cluster_state_epoch(c->log));
@@ -191,7 +191,7 @@ static void store(struct cluster *c)
         return;
     struct cluster_state *state = NULL;
     if (cluster_state_decode(buffer_slice(&c->newest), &state) == 0)
-        upgrade_for(c, state);
+        cluster_mark_directory(c, state);
     cluster_state_free(state);
     shard_put(c->shard, &key, buffer_slice(&c->newest), 0);
     c->stored_epoch = c->newest_epoch;
