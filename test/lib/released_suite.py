@@ -1,4 +1,4 @@
-"""released_suite.py PATH: runs that suite of the last release, with this tree's waits for a new cluster.
+"""released_suite.py PATH: runs that suite of the last release, with this tree's waits for a cluster's leaders.
 
 The release's own waits can end while leaders are still being elected or handed over. Its tests then fail now and then against any build:
 for example, a new leader invalidates all tracked keys where a test expects one. The tests themselves are not changed.
