@@ -216,6 +216,7 @@ void front_free(struct front *f)
     tracking_free(f);
     notices_expiry_watch(f, false);
     notices_free(&f->notices);
+    notices_free(&f->early_events);
     f->shard->notices = NULL;
     buffer_free(&f->host.scratch);
     free(f->keys);

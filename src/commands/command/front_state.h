@@ -134,6 +134,8 @@ struct front {
     const uint16_t *homes;          /* home by db; points into `node`, or `reach` in a cluster */
     const uint8_t *layers;          /* layer by db; points into `reach`. NULL: all in layer 0 */
     struct notices notices;         /* events that wait for the turn's end; shard->notices */
+    struct notices early_events;    /* of incarnations that the view lacks so far (notices.h) */
+    uint32_t early_above;           /* the view's last incarnation when they were held */
     struct engine_expiry expiry;    /* owned by notices_expiry.c */
     bool expired_events;            /* notices_expiry_watch() */
     uint64_t born_ms;               /* wall time of the front's creation */

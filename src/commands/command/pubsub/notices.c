@@ -1,5 +1,7 @@
 #include "command/pubsub/notices.h"
 
+#include <stdio.h>
+
 #include "base/bytes.h"
 #include "base/codec.h"
 #include "cluster/view/cluster_view.h"
@@ -94,16 +96,51 @@ static const char *next_space_name(const struct front *f, uint32_t keyspace, enu
     const struct cluster_view *view = f->shard->view;
     for (unsigned db = 0; cluster_view_clustered(view) && db < NODE_SPACES; db++) {
         const struct cluster_keyspace *k = cluster_view_db(view, db);
-        if (k != NULL &&
-            (k->incarnation == keyspace || (k->next == keyspace && event != EVENT_EXPIRED)))
-            return node_space_label(f->node, db, number);
+        if (k == NULL ||
+            (k->incarnation != keyspace && (k->next != keyspace || event == EVENT_EXPIRED)))
+            continue;
+        if (db >= NODE_DBS && k->number == 0)
+            return k->name;
+        snprintf(number, NODE_NUMBER_BYTES, "%u", db < NODE_DBS ? db : k->number);
+        return number;
     }
     return NULL;
+}
+
+static uint32_t last_incarnation(const struct front *f)
+{
+    const struct cluster_view *view = f->shard->view;
+    return cluster_view_clustered(view) ? cluster_state_keyspace_last(view->state) : UINT32_MAX;
+}
+
+/* Returns whether the event is ahead of the view, and so waits for early_send(). */
+static bool early_hold(struct front *f, uint32_t classes, enum event event, uint32_t keyspace,
+                       struct slice key)
+{
+    uint32_t last = last_incarnation(f);
+    if (keyspace <= last || keyspace >= ROW_KEYSPACE_NODES)
+        return false;
+    f->early_above = last;
+    f->early_events.classes = classes;
+    notices_event(&f->early_events, event, &(struct key){.keyspace = keyspace, .bytes = key});
+    return true;
+}
+
+static void early_send(struct front *f)
+{
+    if (likely(f->early_events.bytes.len == 0) || f->early_above == last_incarnation(f))
+        return;
+    struct notices held = f->early_events;
+    f->early_events = (struct notices){0};
+    notices_send(f, &held, 0);
+    notices_free(&held);
 }
 
 static void event_send(struct front *f, uint32_t classes, enum event event, uint32_t keyspace,
                        struct slice key, uint64_t turn)
 {
+    if (early_hold(f, classes, event, keyspace, key))
+        return;
     BUFFER_AUTO struct buffer channel = {0};
     char number[NODE_NUMBER_BYTES];
     const char *space = space_name(f->node, keyspace, number);
@@ -132,6 +169,7 @@ static void send(struct call *c, struct notices *n, uint64_t turn)
     int64_t receivers;
     bool clustered = f->group->relay != NULL && f->group->relay->look(f);
     bool heard = clustered || pubsub_subscriptions(f) > 0 || monitor_is_on(f);
+    early_send(f); /* before later events of the same keys */
     if (n->dropped > 0)
         pubsub_drop(f, n->dropped, PUBSUB_HERE);
     for (struct slice left = buffer_slice(&n->bytes); heard && left.len > 0;) {
@@ -218,6 +256,7 @@ void notices_follow(struct front *f)
 
 void notices_turn_end(struct front *f)
 {
+    early_send(f);
     if (f->notices.bytes.len > 0)
         notices_send(f, &f->notices, 0);
 }

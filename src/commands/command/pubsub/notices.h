@@ -11,7 +11,10 @@
  *   a quorum keyspace      the replica that the client asked, with its answer (serve_quorum.c)
  *
  * One node that stores the key sends `expired` (notices_expiry.c). So delivery is at most once. An
- * event is lost if its sender fails first, or if the message queue is full. */
+ * event is lost if its sender fails first, or if the message queue is full.
+ *
+ * A leader may apply a write that follows a flush before its view has that flush. It can't name the
+ * keyspace then, so the event waits for a later view. */
 #pragma once
 
 #include <stdbool.h>
