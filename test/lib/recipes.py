@@ -1,4 +1,4 @@
-"""A recipe for each data command, and the data that recipes run on: for the suite `containers` and for bench/growth.py.
+"""A recipe for each data command, and the data that recipes run on: for the suite `containers`, every_command.py and bench/growth.py.
 
 A recipe is a paragraph of RECIPES, and each line of it is a step. All requests of one step are answered before the next step begins, and
 later steps undo earlier ones. A line is one or more forms, separated by `|`, of which each request takes one:
@@ -254,8 +254,8 @@ class Recipe:
     def __init__(self, text):
         lines = text.splitlines()
         self.on_connect = [line.split()[1:] for line in lines if line.startswith("@on ")]
-        self.needs_cluster = any("quorum" in KEYSPACES.get(command[-1], ()) for command in self.on_connect)
-        self.last = "@last" in lines
+        self.needs_cluster = "@cluster" in lines or any("quorum" in KEYSPACES.get(command[-1], ()) for command in self.on_connect)
+        self.last, self.plain = "@last" in lines, "@plain" in lines
         self.steps = [Step([Form(each) for form in line.lstrip("! ").split(" | ") for each in self._expand(form)], line[0] == "!")
                       for line in lines if line[0] != "@"]
         self.names = {form.name for step in self.steps for form in step.forms}
