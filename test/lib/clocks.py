@@ -7,14 +7,18 @@ import subprocess
 from report import Skip
 
 
-def clock_library(where):
-    """Compiles the LD_PRELOAD library into the folder `where`, and returns its path."""
+def preload_library(name, where):
+    """Compiles lib/NAME.c for LD_PRELOAD into the folder `where`, and returns its path."""
     if shutil.which("cc") is None:
         raise Skip("needs a C compiler")
-    library = os.path.join(where, "clock_ahead.so")
-    source = os.path.join(os.path.dirname(os.path.abspath(__file__)), "clock_ahead.c")
+    library = os.path.join(where, name + ".so")
+    source = os.path.join(os.path.dirname(os.path.abspath(__file__)), name + ".c")
     subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
     return library
+
+
+def clock_library(where):
+    return preload_library("clock_ahead", where)
 
 
 class SettableClock:

@@ -7,6 +7,7 @@ import subprocess
 import urllib.request
 
 import names
+from crashes import Process
 from program import clean_env
 from report import WAIT_S, Failure, check, check_equal, wait_for
 from s3_store import FOREIGN
@@ -123,8 +124,7 @@ class Pod:
         self.container = self.of(self)
         with open(os.path.join(self.volume, "log"), "ab") as log:
             self.log_start = log.tell()
-            self.process = subprocess.Popen(self.container.words(self.container.spec["command"]), env=self.env(),
-                                            cwd=self.volume, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = Process(self.container.words(self.container.spec["command"]), log.name, env=self.env(), cwd=self.volume)
 
     def run(self, *command, timeout_s=HOOK_S):
         """Runs a command in the pod, like `kubectl exec`."""

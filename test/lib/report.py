@@ -1,13 +1,14 @@
 """Checks, waits for conditions, and the count of verdicts. Every suite ends with the line `N passed, N failed, N skipped`.
 
-A test has passed only if all its checks held. If the machine can't run it (Skip), or one of its checks was excused (excuse()), it
-is skipped."""
+A test has passed only if all its checks held, and none of the servers crashed. If the machine can't run it (Skip), or one of its
+checks was excused (excuse()), it is skipped."""
 
 import os
 import sys
 import time
 import traceback
 
+import crashes
 import tiers
 
 WAIT_S = 180  # ends what hangs; how long a busy machine takes is no matter of correctness
@@ -103,20 +104,16 @@ class Suite:
             if _excuses:
                 raise Skip("\n".join("excused: " + reason for reason in _excuses))
         except Skip as skip:
-            self.skipped += 1
-            self._line("skip", name, begin, str(skip))
+            self._judge("skip", name, begin, str(skip))
         except Failure as failure:
-            self.failed += 1
-            self._line("FAIL", name, begin, "\n".join([str(failure), *getattr(failure, "__notes__", [])]))
+            self._judge("FAIL", name, begin, "\n".join([str(failure), *getattr(failure, "__notes__", [])]))
         except Exception as error:  # a crashed test is a failed test
-            self.failed += 1
             where = traceback.extract_tb(error.__traceback__)[-1]
             trace = "".join(traceback.format_tb(error.__traceback__)[-6:] + getattr(error, "__notes__", []))
-            self._line("FAIL", name, begin, "%s: %s (%s:%d)\n%s" % (
+            self._judge("FAIL", name, begin, "%s: %s (%s:%d)\n%s" % (
                 type(error).__name__, error, os.path.basename(where.filename), where.lineno, trace))
         else:
-            self.passed += 1
-            self._line("ok", name, begin, "")
+            self._judge("ok", name, begin, "")
 
     def expect_failure(self, name, function, *args, tier=None):
         """For a planted failure: the check given must fail, else the checker is blind."""
@@ -131,13 +128,20 @@ class Suite:
 
         self.test(name, inverted, tier=tier)
 
-    def _line(self, verdict, name, begin, text):
+    def _judge(self, verdict, name, begin, text):
+        if ends := crashes.take():
+            verdict, text = "FAIL", "\n".join([*ends, text])
+        self.passed += verdict == "ok"
+        self.failed += verdict == "FAIL"
+        self.skipped += verdict == "skip"
         print("%-4s %s (%.1f s)" % (verdict, name, time.monotonic() - begin))
         for line in text.splitlines():
             print("     " + line)
         sys.stdout.flush()
 
     def finish(self):
+        if ends := crashes.take():
+            self._judge("FAIL", "after the last test", time.monotonic(), "\n".join(ends))
         # What ONLY names may be in another tier or suite. Then test/run, which sets the tier, judges the sum.
         may_be_empty = os.environ.get("ONLY") and tiers.VARIABLE in os.environ
         if self.passed + self.failed + self.skipped == 0 and not may_be_empty:

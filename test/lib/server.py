@@ -1,7 +1,7 @@
 """Starting and stopping servers on random ports with temporary data directories.
 
 Every process started here is ended by its pid, and every directory made here is removed, when the suite
-exits. A server is ready when PING answers anything but -LOADING.
+exits. A server is ready when PING answers anything but -LOADING. An end that the test did not order fails it (crashes.py).
 """
 
 import atexit
@@ -17,6 +17,7 @@ import sys
 import tempfile
 import time
 
+import crashes
 import names
 from report import Failure, check, eventually, excuse, needs_clock
 from resp import Closed, Conn, ErrorReply
@@ -170,12 +171,10 @@ class Server:
         else:
             command = torcd_command(self.port, self.data_dir, self.fsync, self.extra, self.program)
         command = self.wrap + command
-        with open(self.log_path, "ab") as log:
-            try:
-                self.process = subprocess.Popen(
-                    command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.env, cwd=self.data_dir)
-            except OSError as error:
-                raise Failure("can't start %s: %s" % (command[0], error))
+        try:
+            self.process = crashes.Process(command, self.log_path, env=self.env, cwd=self.data_dir)
+        except OSError as error:
+            raise Failure("can't start %s: %s" % (command[0], error))
         _servers.append(self)
 
     def start(self, port=None):
@@ -187,7 +186,7 @@ class Server:
         deadline = time.monotonic() + READY_TIMEOUT_S
         while time.monotonic() < deadline:
             if self.process.poll() is not None:
-                raise Failure("server exited with %s while starting:\n%s" % (self.process.returncode, self.log_tail()))
+                raise Failure("server exited with %s while starting:\n%s" % (self.process.wait(), self.log_tail()))
             if self.answers():
                 return
             time.sleep(0.01)
@@ -232,6 +231,10 @@ class Server:
             pass  # it has ended, or the thread has
         return ran, waited
 
+    def is_sanitized(self):
+        with open("/proc/%d/maps" % self.pid) as maps:
+            return "san.so" in maps.read()
+
     def descriptors(self):
         return len(os.listdir("/proc/%d/fd" % self.pid))
 
@@ -275,10 +278,15 @@ class Server:
 
         return eventually(value)
 
+    def expect_end(self):
+        """The running process may end in any way, also by a crash. The test judges how."""
+        self.process.expected = True
+
     def kill(self):
         """SIGKILL, to the server and to its wrapper."""
         if self.process is None:
             return
+        self.process.order_end()
         if self.process.poll() is None:
             self.before = self.times()
             pids = [self.process.pid]
