@@ -25,6 +25,7 @@
 #include "client/interrupt.h"
 #include "client/keyspaces.h"
 #include "client/layout.h"
+#include "client/print.h"
 #include "client/progress.h"
 
 struct asked {
@@ -38,7 +39,7 @@ struct asked {
 
 static void print(const struct buffer *text)
 {
-    fwrite(text->data, 1, text->len, stdout);
+    print_buffer(stdout, text);
 }
 
 /* --- create --- */

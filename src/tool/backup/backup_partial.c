@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/json_text.h"
+#include "client/print.h"
 
 /* --- missing partitions --- */
 
@@ -83,7 +84,7 @@ bool backup_partial_warn(const char *name, const struct backup_manifest *m)
         return false;
     buffer_printf(&text, "torc: WARNING: backup %s is PARTIAL:\n", name);
     backup_partial_say(m, &text);
-    fwrite(text.data, 1, text.len, stderr);
+    print_buffer(stderr, &text);
     return true;
 }
 

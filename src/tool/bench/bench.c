@@ -15,6 +15,7 @@
 #include "bench/bench_servers.h"
 #include "client/interrupt.h"
 #include "client/options.h"
+#include "client/print.h"
 #include "client/progress.h"
 
 #define LOOK_MS      50
@@ -304,7 +305,7 @@ static void print(struct bench *b, const struct failure *failure)
         bench_append_json(&text, r);
     else if (r->seconds > 0)
         bench_append_table(&text, r);
-    fwrite(text.data, 1, text.len, stdout);
+    print_buffer(stdout, &text);
 }
 
 /* Many clients need many sockets. */

@@ -14,6 +14,7 @@
 #include "cli/verbs.h"
 #include "client/client.h"
 #include "client/options.h"
+#include "client/print.h"
 #include "transfer/dialect.h"
 
 #define PASSWORD_FILE_BYTES_MAX (4 * (ARGS_PASSWORD_BYTES_MAX + 2)) /* in UTF-32 */
@@ -634,7 +635,7 @@ static void print_overview(FILE *to)
           to);
     BUFFER_AUTO struct buffer own = {0};
     verbs_append_help(slice_make(NULL, 0), "torc ", &own);
-    fwrite(own.data, 1, own.len, to);
+    print_buffer(to, &own);
     fputs(
         "\n"
         "Commands, among the many that Redis has:\n"
@@ -698,7 +699,7 @@ void args_print_help(const struct args *args, FILE *to)
     for (int i = 0; i < args->operand_count; i++)
         buffer_printf(&topic, "%s%s", i > 0 ? " " : "", args->operands[i]);
     if (verbs_append_page(buffer_slice(&topic), &page))
-        fwrite(page.data, 1, page.len, to);
+        print_buffer(to, &page);
     else
         print_overview(to);
 }

@@ -17,6 +17,7 @@
 #include "client/format.h"
 #include "client/interrupt.h"
 #include "client/layout.h"
+#include "client/print.h"
 #include "client/quote.h"
 
 #define WATCH_EVERY_MS  1000
@@ -85,7 +86,7 @@ static void print(const struct buffer *page)
 {
     BUFFER_AUTO struct buffer fit = {0};
     layout_fit(page, width(), &fit);
-    fwrite(fit.data, 1, fit.len, stdout);
+    print_buffer(stdout, &fit);
     fflush(stdout);
 }
 
@@ -107,7 +108,7 @@ static void print_json(const struct resp_reply *reply)
 {
     BUFFER_AUTO struct buffer out = {0};
     format_json(reply, &out);
-    fwrite(out.data, 1, out.len, stdout);
+    print_buffer(stdout, &out);
     fflush(stdout);
 }
 
@@ -179,7 +180,7 @@ static int print_alone(const struct args *args, struct client *client)
         print(&text);
     } else if (ask(client, 2, (const char *[]){"INFO", "everything"}, &info)) {
         code = cluster_figures_alone(resp_reply_text(&info), resp_reply_text(&page), &json);
-        fwrite(json.data, 1, json.len, stdout);
+        print_buffer(stdout, &json);
         fflush(stdout);
         resp_reply_free(&info);
     } else {

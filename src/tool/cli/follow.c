@@ -8,6 +8,7 @@
 #include "cli/oneshot.h"
 #include "client/fields.h"
 #include "client/format.h"
+#include "client/print.h"
 #include "client/quote.h"
 
 bool follow_knows(struct slice command)
@@ -139,7 +140,7 @@ static int follow(struct client *client, size_t argc, const struct slice *argv,
             f->append(&out, f, &reply);
         else if (reply.type == RESP_REPLY_STATUS && !slice_is_word(text_of(&reply), "ok"))
             append_monitored(&out, f->mode, &reply);
-        fwrite(out.data, 1, out.len, stdout);
+        print_buffer(stdout, &out);
         fflush(stdout);
         resp_reply_free(&reply);
         if (refused)

@@ -14,6 +14,7 @@
 #include "cli/tolerance.h"
 #include "cli/verbs.h"
 #include "client/limits.h"
+#include "client/print.h"
 #include "client/quote.h"
 
 #define USER_PORT_MIN         1024
@@ -59,7 +60,7 @@ int oneshot_print(const struct resp_reply *reply, enum format_mode mode, bool ne
         }
     }
     if (out.len > 0)
-        fwrite(out.data, 1, out.len, stdout);
+        print_buffer(stdout, &out);
     return error ? CLI_ERROR : reply->type == RESP_REPLY_NIL ? CLI_NOT_FOUND : CLI_OK;
 }
 
@@ -203,7 +204,7 @@ static int print_help(const struct args *args, struct client *client)
     }
     if (!found || docs_knows(docs, buffer_slice(&name)))
         found = docs_append_help(docs, buffer_slice(&name), &page);
-    fwrite(page.data, 1, page.len, found ? stdout : stderr);
+    print_buffer(found ? stdout : stderr, &page);
     docs_free(docs);
     return found ? CLI_OK : CLI_NOT_FOUND;
 }

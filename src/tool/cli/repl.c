@@ -22,6 +22,7 @@
 #include "cli/verbs.h"
 #include "client/format.h"
 #include "client/interrupt.h"
+#include "client/print.h"
 #include "client/quote.h"
 #include "transfer/foreign.h"
 #include "transfer/input.h"
@@ -158,7 +159,7 @@ static void print_reply(struct repl *r, size_t argc, const struct slice *argv,
     if (r->terminal && r->mode == FORMAT_TTY && reply->type == RESP_REPLY_ERROR) {
         BUFFER_AUTO struct buffer out = {0};
         format_tty(reply, &out);
-        fwrite(out.data, 1, out.len, stdout);
+        print_buffer(stdout, &out);
         return;
     }
     oneshot_print(reply, r->mode, !r->args->no_newline, format_is_page(argc, argv));
@@ -248,7 +249,7 @@ static void print_help(struct repl *r, size_t argc, const struct slice *argv)
              "As in the shell, after `torc`:");
         BUFFER_AUTO struct buffer verbs = {0};
         verbs_append_help(slice_make(NULL, 0), "", &verbs);
-        fwrite(verbs.data, 1, verbs.len, stdout);
+        print_buffer(stdout, &verbs);
         return;
     }
     struct failure failure;
@@ -266,7 +267,7 @@ static void print_help(struct repl *r, size_t argc, const struct slice *argv)
         !verbs_append_page(buffer_slice(&topic), &page) ||
         docs_knows(r->docs, buffer_slice(&topic)))
         docs_append_help(r->docs, buffer_slice(&topic), &page);
-    fwrite(page.data, 1, page.len, stdout);
+    print_buffer(stdout, &page);
 }
 
 static void change_server(struct repl *r, struct slice text)

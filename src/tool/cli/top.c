@@ -13,6 +13,7 @@
 #include "client/interrupt.h"
 #include "client/layout.h"
 #include "client/now.h"
+#include "client/print.h"
 #include "client/quote.h"
 
 #define EVERY_MS    1000
@@ -227,7 +228,7 @@ static int show(struct client *client, bool json, bool live)
                 return CLI_ERROR;
         } else if (st == 0 && round >= (live ? 1 : ONCE_ROUNDS)) {
             json ? format_json(&top, &out) : append_page(&top, q_quits, &out);
-            if (fwrite(out.data, 1, out.len, stdout) != out.len || fflush(stdout) != 0)
+            if (!print_buffer(stdout, &out) || fflush(stdout) != 0)
                 return CLI_ERROR;
             if (!live)
                 return CLI_OK;

@@ -14,6 +14,7 @@
 #include "cli/oneshot.h"
 #include "client/format.h"
 #include "client/moment.h"
+#include "client/print.h"
 #include "client/quote.h"
 
 #define BLOCK_MS       2000
@@ -72,7 +73,7 @@ static void append_event(struct buffer *out, enum format_mode mode,
 
 static int print(struct watch *w, const struct buffer *out)
 {
-    if (out->len > 0 && (fwrite(out->data, 1, out->len, stdout) != out->len || fflush(stdout) != 0))
+    if (out->len > 0 && (!print_buffer(stdout, out) || fflush(stdout) != 0))
         return failure_errno(&w->failure, errno, "write to", "the standard output");
     return 0;
 }

@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "base/check.h"
+#include "client/print.h"
 
 const struct option_row options[OPTION_COUNT] = {
 #define X(id, name, letter, argument, section, verbs, help) \
@@ -176,7 +177,7 @@ void options_print(FILE *to, enum options_section section)
         if (options[i].section == section)
             append_row(&options[i], options[i].help, &rows);
     if (rows.len > 0)
-        fwrite(rows.data, 1, rows.len, to);
+        print_buffer(to, &rows);
 }
 
 /* Skips a label that names the verb, such as "create, restore: ". */

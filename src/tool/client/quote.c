@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "base/utf8.h"
+#include "client/print.h"
 #include "wire/resp.h"
 #include "wire/resp_quote.h"
 
@@ -87,6 +88,5 @@ void quote_fprintf(FILE *to, const char *format, ...)
         return;
     quote_append_lines(&shown, slice_make(text, (size_t)len));
     free(text);
-    if (shown.len > 0)
-        fwrite(shown.data, 1, shown.len, to);
+    print_buffer(to, &shown);
 }

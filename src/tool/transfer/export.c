@@ -16,6 +16,7 @@
 #include "client/fields.h"
 #include "client/interrupt.h"
 #include "client/keyspaces.h"
+#include "client/print.h"
 #include "client/progress.h"
 #include "client/quote.h"
 #include "transfer/csv.h"
@@ -397,7 +398,7 @@ static void print_summary(const struct export *ex)
                       "For a spreadsheet, export with --guard-formulas.\n",
                       COUNTED(ex->formulas, "row has", "rows have"), ex->first_formula.key);
     if (text.len > 0)
-        fwrite(text.data, 1, text.len, stderr);
+        print_buffer(stderr, &text);
 }
 
 static int choose_rdb_version(struct export *ex, struct failure *failure)

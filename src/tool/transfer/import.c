@@ -11,6 +11,7 @@
 #include "client/keyspaces.h"
 #include "client/limits.h"
 #include "client/now.h"
+#include "client/print.h"
 #include "client/progress.h"
 #include "client/quote.h"
 #include "client/sink.h"
@@ -101,7 +102,7 @@ static void tell(const struct import *im, const struct buffer *text)
     buffer_append_str(&line, im->progress.drawn_ms > 0 ? "\r\x1b[K" : "");
     quote_append_line(&line, buffer_slice(text));
     buffer_append_u8(&line, '\n');
-    fwrite(line.data, 1, line.len, stderr);
+    print_buffer(stderr, &line);
 }
 
 static void report(struct import *im, const struct sink_mark *mark, struct slice text)
@@ -572,7 +573,7 @@ static void print_summary(struct import *im, int status)
     if (im->args->output == OUTPUT_JSON) {
         append_left_out(im, &text);
         if (text.len > 0)
-            fwrite(text.data, 1, text.len, stderr);
+            print_buffer(stderr, &text);
         printf("{\"complete\":%s,\"stored\":%" PRIu64 ",\"failed\":%" PRIu64
                ",\"seconds\":%.3f,\"expired\":%" PRIu64 ",\"overwritten\":%" PRIu64 "}\n",
                status == 0 ? "true" : "false", stored, im->state.failed, seconds, im->expired,
@@ -601,7 +602,7 @@ static void print_summary(struct import *im, int status)
         buffer_append_u8(&text, '\n');
     }
     append_left_out(im, &text);
-    fwrite(text.data, 1, text.len, stdout);
+    print_buffer(stdout, &text);
 }
 
 static int finish(struct import *im, int status, const struct failure *failure)

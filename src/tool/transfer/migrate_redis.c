@@ -7,6 +7,7 @@
 #include "base/plural.h"
 #include "client/interrupt.h"
 #include "client/options.h"
+#include "client/print.h"
 #include "client/progress.h"
 #include "client/quote.h"
 #include "client/sink.h"
@@ -160,10 +161,9 @@ static void print_summary(const struct migration *m, bool complete)
             buffer_printf(&text, "not copied: %u %s of its cluster, which no node serves\n",
                           COUNTED(m->source->slots_missing, "slot", "slots"));
     }
-    fwrite(text.data, 1, text.len, stdout);
+    print_buffer(stdout, &text);
     if (m->libraries.summary.len > 0)
-        fwrite(m->libraries.summary.data, 1, m->libraries.summary.len,
-               m->args->output == OUTPUT_JSON ? stderr : stdout);
+        print_buffer(m->args->output == OUTPUT_JSON ? stderr : stdout, &m->libraries.summary);
 }
 
 /* One database, of all nodes. */
