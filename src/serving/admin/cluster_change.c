@@ -102,11 +102,12 @@ bool cluster_changeable(struct call *c)
 void cluster_reply_refusal(struct call *c, int st, const struct cluster_result *result)
 {
     char voters[256] = "";
-    const struct cluster_view *view = c->shard->view;
-    if (cluster_look_clustered(c) && view->state != NULL)
+    if (cluster_look_known(c))
         append_voters(c, voters, sizeof(voters));
     if (st == ST_UNCERTAIN)
         reply_error(c, "UNCERTAIN the change may or may not have been made: check CLUSTER STATUS");
+    else if (st < 0 && cluster_look_clustered(c) && !cluster_look_known(c))
+        reply_error(c, "CLUSTERDOWN this node does not know its cluster yet: nothing was changed");
     else if (st < 0)
         reply_error(
             c,

@@ -98,7 +98,9 @@ static void attempt_over(struct begin *x)
 {
     struct env *env = x->front->shard->env;
     uint64_t now_us = front_now_us(x->front);
-    if (!x->final && !x->once && now_us < x->due_us && !x->front->reach->view->removed) {
+    const struct cluster_view *view = x->front->shard->view;
+    bool removed = view != NULL && view->removed;
+    if (!x->final && !x->once && now_us < x->due_us && !removed) {
         x->timer.fire = attempt;
         env->ops->timer(env, &x->timer, now_us + TRY_AGAIN_US);
         return;
