@@ -95,8 +95,7 @@ static void take_versions(struct relay *y, const struct relay_answer *answer)
         uint32_t len = bytes_get_u32(at + 2);
         struct slice *l = &left[item];
         bool good = l->len >= 16;
-        watch_version_add(s, s->db, route_partition(y->route, answer->item + item),
-                          slice_make(at + 6, len), good ? bytes_get_u64(l->data) : 0,
+        watch_version_add(s, s->db, slice_make(at + 6, len), good ? bytes_get_u64(l->data) : 0,
                           good ? bytes_get_u64(l->data + 8) : 0);
         *l = slice_make(l->data + (good ? 16 : 0), l->len - (good ? 16 : 0));
         at += 6 + len;

@@ -70,6 +70,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
     uint64_t keys = 0;
     if (m->spoiled)
         return MULTI_HOME;
+    watch_fail_standalone(s);
     unsigned partitions = c->node->partitions;
     struct spaces selected = {.db = s->db, .session = s};
     list_foreach (node, &s->versions) { /* the home may have changed since WATCH */

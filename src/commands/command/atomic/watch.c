@@ -244,8 +244,8 @@ void watch_seen(struct session *s, unsigned db, struct slice key)
     s->versions_absent--;
 }
 
-void watch_version_add(struct session *s, unsigned db, uint16_t partition, struct slice key,
-                       uint64_t counter, uint64_t stamp)
+void watch_version_add(struct session *s, unsigned db, struct slice key, uint64_t counter,
+                       uint64_t stamp)
 {
     BUFFER_AUTO struct buffer name = {0};
     if (version_find(s, db, key) != NULL)
@@ -255,7 +255,6 @@ void watch_version_add(struct session *s, unsigned db, uint16_t partition, struc
     if (key.len > 0)
         memcpy(bytes, key.data, key.len);
     *v = (struct watch_version){.db = db,
-                                .partition = partition,
                                 .exempt = is_exempt(s),
                                 .counter = counter,
                                 .stamp = stamp,
@@ -268,6 +267,19 @@ void watch_version_add(struct session *s, unsigned db, uint16_t partition, struc
     s->versions_absent += stamp == 0;
     s->watch_count++;
     set_bytes(s, s->watch_bytes + sizeof(*v) + key.len);
+}
+
+void watch_fail_standalone(struct session *s)
+{
+    if (likely(list_empty(&s->watches)))
+        return;
+    struct slice name = list_entry(list_first(&s->watches), struct watch, link)->of->name;
+    struct slice key = slice_make(name.data + 1, name.len - 1);
+    watch_version_add(s, name.data[0], key, 0, UINT64_MAX);
+    /* The key may have been watched again since. */
+    struct watch_version *v = version_find(s, name.data[0], key);
+    s->versions_absent -= v->stamp == 0;
+    v->stamp = UINT64_MAX;
 }
 
 void watch_clear(struct session *s)

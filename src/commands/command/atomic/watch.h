@@ -21,15 +21,17 @@ void watch_sweep(struct front *f);
 struct watch_version {
     struct list_node link; /* session.versions */
     unsigned db;
-    uint16_t partition;
     bool exempt; /* from SHARE_KEPT, when it was added */
     /* stamp 0: the key was absent. UINT64_MAX, which no record has: it was absent, but seen
      * since */
     uint64_t counter, stamp;
     struct slice key; /* stored right after this struct */
 };
-void watch_version_add(struct session *s, unsigned db, uint16_t partition, struct slice key,
-                       uint64_t counter, uint64_t stamp);
+void watch_version_add(struct session *s, unsigned db, struct slice key, uint64_t counter,
+                       uint64_t stamp);
+/* A watch from before the node became a member has no version, and misses the cluster's writes. If
+ * the session has one, this adds a condition that fails. */
+void watch_fail_standalone(struct session *s);
 /* Whether the key was absent at WATCH, and this session has not seen it since. */
 bool watch_is_absent(const struct session *s, unsigned db, struct slice key);
 /* Records that the key exists now. If it was watched as absent, EXEC will fail. */
