@@ -1,7 +1,9 @@
-/* Fields of hashes expire by the log's time. These nodes have no upkeep, so expired fields stay
- * stored. */
+/* Fields of hashes expire by the log's time. These nodes start without upkeep, so expired fields
+ * stay stored. */
 #include "base/planted.h"
+#include "command/upkeep/sweep.h"
 #include "reach_rig.h"
+#include "route/field_expiry.h"
 #include "support/skip.h"
 
 #define OUTSIDER    4 /* a node without groups */
@@ -74,6 +76,36 @@ static void test_expired_fields_are_absent(void **state)
     rig_end(&rig);
 }
 
+static uint64_t purged_after_a_second(bool loading)
+{
+    uint64_t purged = 0;
+    for (unsigned i = 1; i < OUTSIDER; i++)
+        host_of(&rig, i)->on.node->loading = loading;
+    rig_views(&rig);
+    rig_run(&rig, 1000000);
+    for (unsigned i = 1; i < OUTSIDER; i++)
+        purged += host_of(&rig, i)->on.node->metrics[0].expired_subkeys;
+    return purged;
+}
+
+/* At the end of a start, shards run and may lead while the node still counts as loading. */
+static void test_purge_waits_for_the_start(void **state)
+{
+    struct client *c = start();
+    client_expect(c, "HSET a kept 1\r\nHSETEX a EX 1 FIELDS 1 f 7", ":1\r\n:1\r\n");
+    rig_run(&rig, 2000000);
+    for (unsigned i = 1; i < OUTSIDER; i++) {
+        struct host *h = host_of(&rig, i);
+        h->on.node->upgraded = h->on.node->field_ttls = true;
+        sweep_install(h->fronts);
+        field_expiry_install(h->fronts);
+    }
+    assert_int_equal(purged_after_a_second(true), 0);
+    assert_int_equal(purged_after_a_second(false), 1);
+    client_free(c);
+    rig_end(&rig);
+}
+
 static void test_planted(void **state)
 {
     if (!planted_built(PLANTED_field_read_by_clock))
@@ -90,6 +122,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_field_returns),
         cmocka_unit_test(test_expired_fields_are_absent),
+        cmocka_unit_test(test_purge_waits_for_the_start),
         cmocka_unit_test(test_planted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -340,6 +340,7 @@ static void purge_in_lane(struct job *j, unsigned db)
 {
     struct front *f = j->of->front;
     struct serve_batch *b = &j->batch;
+    CHECK(reach_look(f)); /* may create f->reach */
     const struct machine_head head = {.op = MACHINE_RUN,
                                       .version = 2,
                                       .value_bytes_max = MACHINE_VALUE_BYTES,
@@ -349,7 +350,6 @@ static void purge_in_lane(struct job *j, unsigned db)
                                       .lane = true,
                                       .commands = 1};
     size_t ends[PAGE_ROWS + 1] = {0};
-    CHECK(reach_look(f));
     batch_free(j);
     for (struct due due; b->count < PAGE_ROWS && due_take(&j->rest, &due);) {
         char digits[NUMBER_TEXT_MAX];
@@ -503,6 +503,10 @@ static void on_tick(struct env_timer *timer)
     uint64_t begin_us = front_now_us(x->front), took_us = 0;
     if (x->front->draining)
         return;
+    if (node_loading(x->shard->node)) { /* groups may lead already, but there is no lane yet */
+        x->rest_until_us = begin_us + PLAN_US;
+        return;
+    }
     if (x->poll_us <= begin_us) {
         x->poll_us = begin_us + POLL_US;
         poll_places(x);
