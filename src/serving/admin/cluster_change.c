@@ -38,7 +38,7 @@ struct change {
     uint64_t features;            /* still to switch on before `next` */
     struct cluster_result result;
     uint64_t until_us;
-    struct flush_request drop; /* only for KEYSPACE DROP */
+    struct flush_request record; /* of cluster_change_recorded() */
 };
 
 /* --- answers --- */
@@ -177,7 +177,7 @@ static void on_answer(struct cluster_proposal *p, int st, const struct cluster_r
 {
     struct change *change = container_of(p, struct change, proposal);
     struct env *env = change->home->env;
-    flush_log_decided(change->home->node, &change->drop, st, result);
+    flush_log_decided(change->home->node, &change->record, st, result);
     if (st < 0) {
         struct call *c = change->c;
         free(change);
@@ -210,8 +210,6 @@ static void begin(struct call *c, const struct cluster_command *command,
     change->timer.fire = on_timer;
     change->c = c;
     change->home = c->shard;
-    if (command->code == CLUSTER_KEYSPACE_DROP)
-        change->drop = flush_log_request(c, call_arg(c, 2));
     cluster_command_encode(&bytes, command);
     call_await(&change->c);
     cluster_propose(c->shard, &change->proposal, buffer_slice(&bytes));
@@ -232,6 +230,12 @@ void cluster_change_replying(struct call *c, const struct cluster_command *comma
                              const char *status)
 {
     begin(c, command, &(struct change){.status = status});
+}
+
+void cluster_change_recorded(struct call *c, const struct cluster_command *command,
+                             const struct flush_request *record)
+{
+    begin(c, command, &(struct change){.status = "OK", .record = *record});
 }
 
 void cluster_switch_on(struct call *c, uint64_t features, void (*next)(struct call *c))

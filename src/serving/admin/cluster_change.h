@@ -15,6 +15,10 @@ void cluster_change_judged(struct call *c, const struct cluster_command *command
 /* As cluster_change() without `then`, but replies `status`, a static text, in place of OK. */
 void cluster_change_replying(struct call *c, const struct cluster_command *command,
                              const char *status);
+/* As cluster_change() without `then`, and records the outcome (command/access/flush_log.h). */
+struct flush_request;
+void cluster_change_recorded(struct call *c, const struct cluster_command *command,
+                             const struct flush_request *record);
 
 /* Proposes each feature of the bitmask, then runs `next`; at once if the mask is empty. A feature
  * that is already on is no error. Any other refusal is replied, and ends the call.

@@ -116,6 +116,7 @@ static void limit_alone(struct call *c, unsigned db, const struct keyspace_optio
     if (!limit_fits_alone(c, limit, c->node->keyspaces.history[db] != 0) ||
         !keyspace_limit_confirmed(c, db, o, old))
         return;
+    flush_log_limit_standalone(c, db, limit);
     if (!size_limit_equal(limit, old))
         node_space_limit(c->node, c->shard, db, limit);
     c->gate = c->shard->turn;

@@ -8,6 +8,7 @@
 #include "call/handlers.h"
 #include "cluster/state/cluster_homes.h"
 #include "cluster/state/cluster_next.h"
+#include "command/access/flush_log.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "route/reach.h"
@@ -131,7 +132,12 @@ static void set_limit(struct call *c)
                     .bytes = limit.bytes,
                     .policy = limit.policy},
     };
-    cluster_change(c, &command, behind_limit(&o));
+    if (c->command->does == DO_keyspace_create) {
+        cluster_change(c, &command, behind_limit(&o));
+        return;
+    }
+    const struct flush_request record = flush_log_limit_request(c, k->limit, limit);
+    cluster_change_recorded(c, &command, &record);
 }
 
 static void limit_behind_create(struct call *c, const struct cluster_result *result)
@@ -366,7 +372,8 @@ static void drop_in_cluster(struct call *c, const struct cluster_view *view)
         .code = CLUSTER_KEYSPACE_DROP,
         .keyspace_drop = {.keyspace = k->id, .epoch = k->epoch},
     };
-    cluster_change(c, &command, NULL);
+    const struct flush_request record = flush_log_request(c, call_arg(c, 2));
+    cluster_change_recorded(c, &command, &record);
 }
 
 static void create_or_alter(struct call *c)
