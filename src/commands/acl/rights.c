@@ -138,6 +138,18 @@ static bool lists_keys(const struct command *cmd)
            cmd->does == DO_prefix || cmd->does == DO_range;
 }
 
+/* Whether KEYSPACE ALTER has an option that deletes, evicts or expires keys, or drops their
+ * history. DB counts because, like SWAPDB, it changes which keys clients find under a number. */
+static bool alters_all_keys(const struct slice *argv, int argc)
+{
+    static const char *const options[] = {"flush", "maxsize", "policy", "ttl", "history", "db"};
+    for (int i = 3; i < argc; i++)
+        for (size_t n = 0; n < ARRAY_SIZE(options); n++)
+            if (slice_is_word(argv[i], options[n]))
+                return true;
+    return false;
+}
+
 /* The access that the command needs to keys outside its key positions, or 0. If that is a single
  * key, *ret_key gets its argv index; otherwise 0. */
 static uint8_t whole_access(const struct command *cmd, const struct slice *argv, int argc,
@@ -159,10 +171,7 @@ static uint8_t whole_access(const struct command *cmd, const struct slice *argv,
     case DO_keyspace_drop:
         return COMMAND_READS | COMMAND_WRITES;
     case DO_keyspace_alter:
-        for (int i = 3; i < argc; i++)
-            if (slice_is_word(argv[i], "flush"))
-                return COMMAND_READS | COMMAND_WRITES;
-        return 0;
+        return alters_all_keys(argv, argc) ? COMMAND_READS | COMMAND_WRITES : 0;
     case DO_sort:
     case DO_sort_ro:
         return command_asks_for_keys(cmd, argv, argc) ? COMMAND_READS : 0;
@@ -339,6 +348,15 @@ bool rights_shows_prefix(const struct user *u, const struct command *cmd, struct
         if (reads && part_command(part, cmd))
             return true;
     }
+    return false;
+}
+
+bool rights_uses_data(const struct user *u)
+{
+    for (const struct command *cmd = command_table; cmd < command_table + command_table_len; cmd++)
+        for (unsigned i = 0; i < u->part_count; i++)
+            if ((cmd->flags & (CMD_READONLY | CMD_WRITE)) && part_command(&u->parts[i], cmd))
+                return true;
     return false;
 }
 

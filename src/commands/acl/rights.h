@@ -38,6 +38,8 @@ bool rights_shows_key(const struct user *u, const struct command *cmd, struct sl
 bool rights_shows_prefix(const struct user *u, const struct command *cmd, struct slice prefix);
 /* Whether a rule set allows reading the key, and some command that reads or subscribes. */
 bool rights_reads_key(const struct user *u, struct slice key);
+/* Whether the user may run any command that reads or writes data. */
+bool rights_uses_data(const struct user *u);
 /* Whether the user may subscribe to a channel or pattern. A pattern must equal one of the
  * user's. */
 bool rights_channel(const struct user *u, struct slice name, bool pattern);

@@ -9,6 +9,7 @@
 #include "base/utf8.h"
 #include "call/handlers.h"
 #include "cluster/view/cluster_look.h"
+#include "command/access/permit.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/stats/slowlog.h"
@@ -63,11 +64,20 @@ static void reply_example(struct call *c, const struct top_row *row, enum top_te
     reply_bulk(c, bytes);
 }
 
+/* A user without data commands works in no database, so it is not confined to one. db < 0: the
+ * keyspace is unknown. */
+static bool shows_keyspace(const struct session *s, int db)
+{
+    return db == (int)s->db || permit_keyspace(s->front, s->user, db) || !rights_uses_data(s->user);
+}
+
 static bool shows_key(const struct call *c, const struct top_row *row)
 {
     struct top_example e = top_example_read(row->example);
-    return e.key_id != 0 && (e.cut ? rights_shows_prefix : rights_shows_key)(
-                                c->session->user, c->command, e.text[TOP_KEY]);
+    bool has_db = e.db < NODE_SPACES && (row->kind != TOP_SLOW || e.key_id == TOP_SLOW_KEY_ID);
+    return e.key_id != 0 && shows_keyspace(c->session, has_db ? e.db : -1) &&
+           (e.cut ? rights_shows_prefix : rights_shows_key)(c->session->user, c->command,
+                                                            e.text[TOP_KEY]);
 }
 
 /* The key's busiest client. If none stands out, it is that of the key's example, at a rate of 0. */
@@ -186,7 +196,8 @@ static void slow_example(const struct slowlog_entry *entry, struct buffer *out)
     const struct command *cmd = command_resolve(entry->argv, argc);
     int at =
         cmd != NULL && command_arity_ok(cmd, argc) ? command_keys(cmd, entry->argv, argc).at : 0;
-    struct top_example e = {.key_id = at > 0 && at < SLOWLOG_ARGS_MAX - 1};
+    struct top_example e = {.key_id = at > 0 && at < SLOWLOG_ARGS_MAX - 1 ? TOP_SLOW_KEY_ID : 0,
+                            .db = (uint8_t)entry->db};
     e.text[TOP_COMMAND] = cmd != NULL ? slice_str(cmd->name) : entry->argv[0];
     e.text[TOP_ADDRESS] = slice_str(entry->peer);
     e.text[TOP_NAME] = slice_str(entry->name);

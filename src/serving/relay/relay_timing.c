@@ -42,6 +42,7 @@ void relay_timed(struct relay *y, const struct gather_command *commands, size_t 
         if (words_of(y, &answers[commands[i].item], &words)) {
             item.argv = words.argv;
             item.argc = words.argc;
+            item.db = words.db;
         }
         timing_report(g->front, &item, g->session, took_us);
     }

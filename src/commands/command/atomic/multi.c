@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "call/db_number.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "command/access/permit.h"
@@ -24,6 +25,11 @@ int multi_count(const struct session *s)
 uint64_t multi_bytes(const struct session *s)
 {
     return s->multi != NULL ? s->multi->bytes : 0;
+}
+
+unsigned multi_next_db(const struct session *s)
+{
+    return s->multi != NULL ? s->multi->db : s->db;
 }
 
 bool multi_writes(const struct session *s)
@@ -180,6 +186,8 @@ void multi_queue(struct session *s, struct call *c)
     }
     m->queue[m->count++] = (struct queued){c->command, argv_copy(c->argv, c->argc), c->argc, 0};
     m->bytes += bytes;
+    int selected = c->command->does == DO_select ? db_by_argument(s->shard, c->argv[1]) : -1;
+    m->db = selected >= 0 ? (unsigned)selected : m->db;
     bool script = (c->command->flags & CMD_SCRIPT) != 0;
     bool writes = (c->command->flags & (CMD_WRITE | CMD_KEYSPACES)) != 0 ||
                   (script && !(c->command->flags & CMD_READONLY));
@@ -224,6 +232,7 @@ void cmd_multi(struct call *c)
         return;
     }
     c->session->multi = mem_zalloc(sizeof(struct multi));
+    c->session->multi->db = c->session->db;
     reply_ok(c);
 }
 

@@ -16,6 +16,8 @@ bool multi_permitted(struct session *s, char *error);
 void multi_keys(struct session *s, struct call *c, bool *ret_all);
 uint64_t multi_bytes(const struct session *s);
 int multi_count(const struct session *s); /* -1: no MULTI */
+/* The database in which the session's next command will run, also without MULTI. */
+unsigned multi_next_db(const struct session *s);
 bool multi_writes(const struct session *s);
 bool multi_grows(const struct session *s);    /* has writes other than deletes */
 bool multi_may_move(const struct session *s); /* may prove to be a move once run: reserve.h */

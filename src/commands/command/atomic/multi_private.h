@@ -13,7 +13,8 @@ struct queued {
 struct multi {
     struct queued *queue;
     int count, cap;
-    int ran; /* commands that EXEC completed before it missed a row */
+    int ran;     /* commands that EXEC completed before it missed a row */
+    unsigned db; /* after the queued SELECTs */
     uint64_t bytes;
     bool spoiled, writes, grows, takes, all, scripts;
     bool unkeyed;                  /* a command is not multi_is_keyed() */

@@ -82,6 +82,7 @@ void slowlog_push(struct slowlog *log, const struct slowlog_what *what, unsigned
     entry->id = what->id;
     entry->at_ms = what->at_ms;
     entry->took_us = what->took_us;
+    entry->db = what->db;
     entry->peer = mem_strdup(what->peer == NULL ? "" : what->peer);
     entry->name = mem_strdup(what->name == NULL ? "" : what->name);
     copy_arguments(entry, what);
@@ -122,6 +123,7 @@ void slowlog_add(struct front *f, const struct timing_item *what, const struct s
         .took_us = took_us,
         .argv = redacted ? argv : what->argv,
         .argc = what->argc,
+        .db = what->db,
         .peer = s == NULL ? f->timing.peer : s->peer,
         .name = s == NULL ? NULL : s->name,
     };

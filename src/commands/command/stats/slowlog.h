@@ -18,7 +18,7 @@ struct slowlog_entry {
     uint64_t at_ms;
     uint64_t took_us;
     char *peer, *name;
-    unsigned argc;
+    unsigned db, argc;
     struct slice argv[SLOWLOG_ARGS_MAX]; /* owned */
 };
 
@@ -35,6 +35,7 @@ struct slowlog_what {
     uint64_t at_ms, took_us;
     const struct slice *argv;
     int argc;
+    unsigned db;
     const char *peer, *name; /* NULL: empty */
 };
 /* Copies it in; what is then beyond entries_max is dropped, oldest first. */

@@ -97,6 +97,7 @@ static struct timing_item item_of(const struct call *c, uint64_t reply_start)
         .command = c->command,
         .argv = c->argv,
         .argc = c->argc,
+        .db = c->db,
         .reply_bytes = c->reply->written - reply_start,
     };
 }

@@ -44,6 +44,7 @@ struct timing_item {
     const struct command *command;
     const struct slice *argv;
     int argc;
+    unsigned db;
     uint64_t reply_bytes;
 };
 

@@ -6,6 +6,8 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/prng.h"
+#include "call/db_number.h"
+#include "command/atomic/multi.h"
 #include "command/stats/top_rows.h"
 
 #define TABLES        (TOP_PAIRS + 1)
@@ -42,6 +44,7 @@ struct sample {
     const struct call *call;
     const struct call_key *key; /* NULL: none */
     uint64_t key_id, weight, writes;
+    unsigned db; /* of the key */
 };
 
 static struct period *period_create(uint64_t now_us)
@@ -90,7 +93,7 @@ void top_pick(struct session *s)
 static void set_example(struct slot *slot, const struct sample *x)
 {
     const struct session *s = x->session;
-    struct top_example e = {.key_id = x->key_id, .db = (uint8_t)s->db};
+    struct top_example e = {.key_id = x->key_id, .db = (uint8_t)x->db};
     e.text[TOP_COMMAND] = slice_str(x->call->command->name);
     e.text[TOP_ADDRESS] = slice_str(s->peer);
     e.text[TOP_NAME] = slice_str(s->name != NULL ? s->name : "");
@@ -131,6 +134,13 @@ static inline void add(struct top_sampler *t, enum top_kind kind, uint64_t id,
     set_example(least, x);
 }
 
+/* TOP shows a key only to users of its database. The second key of COPY ... DB is in the target. */
+static unsigned db_of_key(const struct session *s, const struct call *c, int i)
+{
+    uint64_t targets = i > 0 ? db_targets(s->shard, c->command, c->argv, c->argc) : 0;
+    return targets != 0 ? (unsigned)__builtin_ctzll(targets) : multi_next_db(s);
+}
+
 void top_count(struct session *s, struct request *q, const struct call *c)
 {
     struct top_sampler *t = s->front->top;
@@ -149,7 +159,8 @@ void top_count(struct session *s, struct request *q, const struct call *c)
     for (int i = 0; i < keys; i++) {
         struct slice key = c->argv[c->keys[i].arg];
         x.key = &c->keys[i];
-        x.key_id = hash_murmur2(1, key.data, key.len) + s->db;
+        x.db = db_of_key(s, c, i);
+        x.key_id = hash_murmur2(1, key.data, key.len) + x.db;
         add(t, TOP_KEYS, x.key_id, &x);
         add(t, TOP_PARTITIONS, x.key->key.partition, &x);
         add(t, TOP_PAIRS, x.key_id + s->id * NODE_SPACES, &x);
