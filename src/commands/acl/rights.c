@@ -138,11 +138,10 @@ static bool lists_keys(const struct command *cmd)
            cmd->does == DO_prefix || cmd->does == DO_range;
 }
 
-/* Whether KEYSPACE ALTER has an option that deletes, evicts or expires keys, or drops their
- * history. DB counts because, like SWAPDB, it changes which keys clients find under a number. */
+/* Whether KEYSPACE ALTER has an option that deletes, evicts or expires keys. */
 static bool alters_all_keys(const struct slice *argv, int argc)
 {
-    static const char *const options[] = {"flush", "maxsize", "policy", "ttl", "history", "db"};
+    static const char *const options[] = {"flush", "maxsize", "policy", "ttl"};
     for (int i = 3; i < argc; i++)
         for (size_t n = 0; n < ARRAY_SIZE(options); n++)
             if (slice_is_word(argv[i], options[n]))
