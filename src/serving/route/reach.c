@@ -314,11 +314,12 @@ static void users_done(struct cluster_proposal *p, int st, const struct cluster_
 {
     struct users_brought *b = container_of(p, struct users_brought, proposal);
     struct front *f = b->front;
-    free(b);
+    bool done = st == 0 && (result->st == 0 || result->st == ST_EXISTS);
+    free(b); /* and with it *result */
     if (f->reach == NULL)
         return;
     f->reach->users_asked = false;
-    if (st == 0 && (result->st == 0 || result->st == ST_EXISTS))
+    if (done)
         users_bring(f); /* the next step; else it is tried again with the next view */
 }
 
@@ -354,6 +355,7 @@ static void users_bring(struct front *f)
     }
     struct users_brought *b = mem_zalloc(sizeof(*b));
     b->proposal.done = users_done;
+    b->proposal.orphan = b;
     b->front = f;
     r->users_asked = true;
     cluster_command_encode(&bytes, &command);
@@ -396,6 +398,7 @@ static void events_bring(struct front *f)
     };
     struct events_brought *b = mem_zalloc(sizeof(*b));
     b->proposal.done = events_done;
+    b->proposal.orphan = b;
     b->front = f;
     r->events_brought = true;
     cluster_command_encode(&bytes, &command);

@@ -66,6 +66,7 @@ static void propose(struct reach *r, uint8_t feature)
                                             .feature = {.feature = feature}};
     struct types_proposal *t = mem_zalloc(sizeof(*t));
     t->proposal.done = on_decided;
+    t->proposal.orphan = t;
     t->front = r->front;
     r->types_asked = true;
     cluster_command_encode(&bytes, &command);
