@@ -232,6 +232,9 @@ static void join_reply(const struct join *j, enum outcome outcome, const char *w
         reply_status(j->c,
                      "OK: a node was found that is no member yet: CLUSTER STATUS shows when it is, "
                      "its own says what keeps it out");
+    else if (founds && node_disk_short(j->home->node))
+        reply_error(j->c, "UNCERTAIN the disk is full: the cluster may begin once there is free "
+                          "space. Check CLUSTER STATUS");
     else if (founds)
         reply_error(j->c, "ERR no cluster was bootstrapped in time: nothing was changed");
     else

@@ -24,6 +24,7 @@
 
 #define PROMISE_FILE      "cluster-promise"
 #define PROMISE_BYTES_MAX 65536
+#define ORDER_RETRY_US    1000000
 #define LEADERS_US        60000000
 #define KEEP_BYTES        (UINT64_C(1) << 20) /* of each group's log, for followers behind */
 #define POOL_PART         4 /* of log-bytes-max: what all groups keep beyond that */
@@ -72,7 +73,7 @@ static void give_up(struct server_cluster *sc, const char *what, int st)
     server_give_up(sc->server, EXIT_FAILURE);
 }
 
-static void identify(struct server_cluster *sc, uint64_t cluster)
+static int identify(struct server_cluster *sc, uint64_t cluster)
 {
     struct server *server = sc->server;
     /* The cluster may use the keyspace ids that this node has flushed, so replaying such a flush
@@ -80,42 +81,78 @@ static void identify(struct server_cluster *sc, uint64_t cluster)
     int st = server_store_keyspaces(server);
     if (st == 0)
         st = datadir_set_cluster(&server->dir, cluster);
-    if (st < 0) {
-        give_up(sc, "identity", st);
-        return;
-    }
+    if (st < 0)
+        return st;
     server_views_clustered(sc->views);
     if (sc->peers != NULL)
         cluster_peers_set_cluster(sc->peers, cluster);
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_call(server->shared.threads[i], set_cluster, &cluster);
     shard_thread_call(server_cluster_home(sc), identified, NULL);
+    return 0;
 }
 
-static void promise(struct server_cluster *sc, struct slice bytes)
+static int promise(struct server_cluster *sc, struct slice bytes)
 {
     struct disk *disk = sc->server->dir.disk;
     int st = bytes.len > 0 ? disk_replace_file(disk, PROMISE_FILE, bytes)
                            : disk->ops->unlink(disk, PROMISE_FILE);
     if (st == ST_NOTFOUND)
         st = 0;
-    if (st < 0)
-        give_up(sc, "promise", st);
-    else
+    if (st == 0)
         shard_thread_call(server_cluster_home(sc), promised, NULL);
+    return st;
 }
 
 /* Not before the state is synced: without it the next start has to go on. */
-static void anew_done(struct server_cluster *sc)
+static int anew_done(struct server_cluster *sc)
 {
     struct server *server = sc->server;
     int st = committer_sync(server->shared.committer);
     if (st == 0)
         st = datadir_anew_done(&server->dir);
-    if (st < 0)
-        give_up(sc, "anew", st);
-    else
+    if (st == 0)
         log_event(LOG_NOTICE, "founded_anew", "cluster=%016" PRIx64, datadir_cluster(&server->dir));
+    return st;
+}
+
+/* Returns false if the disk is full. The driver then stays in its phase, so a standalone node goes
+ * on serving. An unfinished found-anew can't wait: that node already acts as a member. */
+static bool order_run(struct server_cluster *sc, const struct order *o)
+{
+    static const char *const names[] = {
+        [ORDER_IDENTIFY] = "identity", [ORDER_PROMISE] = "promise", [ORDER_ANEW_DONE] = "anew"};
+    int st = o->what == ORDER_IDENTIFY  ? identify(sc, o->cluster)
+             : o->what == ORDER_PROMISE ? promise(sc, slice_make(o->bytes, o->len))
+                                        : anew_done(sc);
+    bool waits = st == ST_NOSPACE && o->what != ORDER_ANEW_DONE;
+    if (waits && sc->retry_us == 0)
+        log_event(LOG_ERROR, "cluster_not_stored",
+                  "what=%s error=%s text=this node becomes a member once its disk has free space",
+                  names[o->what], status_text(st));
+    else if (!waits && st < 0)
+        give_up(sc, names[o->what], st);
+    sc->retry_us = waits ? os_mono_us() + ORDER_RETRY_US : 0;
+    return !waits;
+}
+
+static void orders_run(struct server_cluster *sc)
+{
+    if (sc->taken == NULL)
+        sc->taken = mailbox_take(&sc->orders);
+    while (sc->taken != NULL && os_mono_us() >= sc->retry_us && order_run(sc, sc->taken)) {
+        struct order *done = sc->taken;
+        sc->taken = done->next;
+        free(done);
+    }
+}
+
+static void orders_free(struct order *o)
+{
+    for (struct order *next; o != NULL; o = next) {
+        next = o->next;
+        free(o);
+    }
 }
 
 static uint64_t leader_changes(const struct server *server)
@@ -156,17 +193,7 @@ void server_cluster_tick(struct server *server)
     struct server_cluster *sc = server->cluster;
     if (sc == NULL)
         return;
-    struct order *next;
-    for (struct order *o = mailbox_take(&sc->orders); o != NULL; o = next) {
-        next = o->next;
-        if (o->what == ORDER_IDENTIFY)
-            identify(sc, o->cluster);
-        else if (o->what == ORDER_ANEW_DONE)
-            anew_done(sc);
-        else
-            promise(sc, slice_make(o->bytes, o->len));
-        free(o);
-    }
+    orders_run(sc);
     known_write(sc);
     server_views_tick(sc->views);
     tell_leaders(sc);
@@ -299,16 +326,13 @@ void server_cluster_close(struct server *server)
 void server_cluster_end(struct server *server)
 {
     struct server_cluster *sc = server->cluster;
-    struct order *next;
     if (sc == NULL)
         return;
     cluster_free(sc->cluster);
     for (unsigned i = 0; i < NODE_SHARDS_MAX; i++)
         machine_free(sc->machines[i]);
-    for (struct order *o = mailbox_take(&sc->orders); o != NULL; o = next) {
-        next = o->next;
-        free(o);
-    }
+    orders_free(sc->taken);
+    orders_free(mailbox_take(&sc->orders));
     cluster_peers_free(sc->peers);
     sc->peers = NULL;
 }

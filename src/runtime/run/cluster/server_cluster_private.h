@@ -27,6 +27,8 @@ struct server_cluster {
     struct cluster *cluster;
     struct machine *machines[NODE_SHARDS_MAX];
     struct mailbox orders;               /* struct order, for the main thread */
+    struct order *taken;                 /* those of them that wait for disk space */
+    uint64_t retry_us;                   /* when they are tried again; 0: none has failed */
     unsigned home;                       /* the shard that has the cluster log */
     struct slice promise;                /* the bootstrap promise, as read at startup */
     struct cluster_founding founding;    /* from the settings */
