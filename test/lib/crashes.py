@@ -12,7 +12,7 @@ import subprocess
 FATAL = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGSYS, signal.SIGTRAP}
 SANITIZER_STATUS = 86  # the default, 1, is also that of ordinary errors
 # Writing a report takes a while, so a test may kill the process before it ends by itself.
-REPORT = re.compile(r"^.*(?:(?:ERROR|WARNING): \w+Sanitizer|:\d+: runtime error: )", re.M)
+REPORT = re.compile(r"^.*(?:(?:ERROR|WARNING): \w+Sanitizer|:\d+: runtime error: | error crashed signal=)", re.M)
 REPORT_LINES, TAIL_LINES = 60, 40
 
 # For all programs that tests start, torc too. Options of the environment come last, and win.
@@ -67,13 +67,15 @@ class Process(subprocess.Popen):
             with log:
                 text = log.read()
             report = REPORT.search(text)
-            self.lines = text[report.start():].splitlines()[:REPORT_LINES] if report else text.splitlines()[-TAIL_LINES:]
+            self.lines = text.splitlines()[-TAIL_LINES:]
+            if report:  # the line of a failed CHECK() comes before it
+                self.lines = text[:report.start()].splitlines()[-2:] + text[report.start():].splitlines()[:REPORT_LINES]
         return "\n".join(self.lines)
 
     def fault(self):
         """Once it has ended: what is wrong with that, or None."""
         status, output = self.returncode, self.output()
-        if self.expected or not (is_crash(status) or REPORT.match(output) or status != 0 and not self.ordered):
+        if self.expected or not (is_crash(status) or REPORT.search(output) or status != 0 and not self.ordered):
             return None
         how = "by signal %d (%s)" % (-status, signal.strsignal(-status)) if status < 0 else "with status %d" % status
         return "a server ended unexpectedly, %s: %s\n%s" % (how, " ".join(map(str, self.args)), output)

@@ -403,5 +403,9 @@ def create_shared(conn, is_cluster):
     for name, options in KEYSPACES.items():
         if is_cluster or "quorum" not in options:
             conn.must("KEYSPACE", "CREATE", name, *options)
+    load_scripts(conn)
+
+
+def load_scripts(conn):
     conn.must("FUNCTION", "LOAD", LIBRARY)
     conn.must("SCRIPT", "LOAD", SCRIPT)
