@@ -213,6 +213,8 @@ endif()
 if(TARGET torc-sim)
   target_link_libraries(torc-sim PRIVATE torc_sim)
 endif()
+add_custom_target(suite_programs) # what test/suites run, besides unit tests
+add_dependencies(suite_programs programs torc-sim torcd-before-quorum torcd-v2 torcd-v3)
 
 # torc-sim-planted: the simulator with the planted bugs, without a second build. Only the sources that
 # have a bug are compiled again; the linker takes these objects instead of those in the libraries.

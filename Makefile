@@ -49,7 +49,7 @@ test-core: SUITES = unit released_suites cluster_upgrade crash heal memory
 test-core: export UNTIMED = 1
 test-ecosystem: TIERS = ecosystem
 test-all soak: TIERS = $(if $(SUITES),$(tiers_of_suites),quick faults ecosystem)
-# Only some suites run released builds, or a current Redis or Valkey. The quick tier needs neither.
+# Only some suites run released or sanitized builds, or a current Redis or Valkey. The quick tier needs none of these.
 suites_with = $(shell grep -lsE '$(1)' $(addprefix test/suites/,$(or $(SUITES),*)))
 
 # Without the packages of the other two tiers, their tests are skipped and say why.
@@ -60,6 +60,7 @@ define prepare_tiers
 	$(if $(filter ecosystem,$(TIERS)),-test/fetch)
 	$(if $(and $(filter faults,$(TIERS)),$(call suites_with,^import releases|OLD_TORC)),test/build-releases)
 	$(if $(and $(filter-out quick,$(TIERS)),$(call suites_with,^import current|valkey-)),test/fetch-peers)
+	$(if $(and $(filter faults,$(TIERS)),$(call suites_with,ASAN_BUILD)),@$(MAKE) --no-print-directory build PRESET=asan BUILD=build/asan)
 	@$(MAKE) --no-print-directory all
 endef
 
@@ -91,11 +92,12 @@ lint: configure ## the linters alone: clang-tidy, shellcheck, pyflakes, mypy
 
 .PHONY: asan tsan
 tsan: export THREADED ?= 1
-asan tsan: ## unit tests under sanitizers, for tsan those with threads (TIERS=quick leaves out the long and the timed ones)
-	tools/deps test
+asan tsan: SUITES ?= unit
+asan tsan: ## unit tests under sanitizers; real servers with SUITES="budget cli" or SUITES=all (TIERS=quick leaves out what is long or timed)
+	tools/deps build test $(if $(filter-out unit,$(SUITES)),$(or $(TIERS),$(tiers_of_suites)))
 	cmake --preset $@ --log-level=WARNING
-	cmake --build --preset $@ $(if $(TIERS),--target units)
-	TORC_BUILD=build/$@ test/run $(TIERS:%=--tier %) unit
+	cmake --build --preset $@ --target suite_programs $(if $(filter unit all,$(SUITES)),units)
+	TORC_BUILD=build/$@ test/run $(TIERS:%=--tier %) $(filter-out all,$(SUITES))
 
 .PHONY: coverage
 coverage: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
