@@ -6,6 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/lsan_interface.h>
+#endif
 
 #include "base/build.h"
 #include "base/first_line.h"
@@ -196,6 +199,11 @@ static int serve(struct settings *settings, bool is_backup)
         return st == ST_SETTING ? EXIT_USAGE : EXIT_FAILURE;
     }
     int status = server != NULL ? server_run(server) : EXIT_SUCCESS;
+#ifdef __SANITIZE_ADDRESS__
+    /* Instead of the check at the exit. Work that still waits in a mailbox or for a timer is no
+     * leak, but server_free() drops it. */
+    __lsan_do_leak_check();
+#endif
     server_free(server);
     audit_log_close();
     return status;

@@ -12,9 +12,6 @@
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
-#ifdef __SANITIZE_ADDRESS__
-#include <sanitizer/lsan_interface.h>
-#endif
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -87,11 +84,6 @@ void loop_free(struct loop *loop)
         close(loop->epoll_fd);
     if (loop->wake_fd >= 0)
         close(loop->wake_fd);
-#ifdef __SANITIZE_ADDRESS__
-    /* Work that still waits for its timer, such as a JOIN, ends with the process: it is no leak. */
-    for (size_t i = 1; i <= loop->timers.len; i++)
-        __lsan_ignore_object(loop->timers.nodes[i]);
-#endif
     heap_free(&loop->timers);
     free(loop);
 }
