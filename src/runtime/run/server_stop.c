@@ -37,7 +37,9 @@ static void *watch_body(void *argument)
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGINT);
     sigaddset(&set, SIGHUP);
-    while (sigwaitinfo(&set, &signal) > 0 || errno == EINTR) {
+    for (int number; (number = sigwaitinfo(&set, &signal)) > 0 || errno == EINTR;) {
+        if (number < 0) /* the process was paused or traced */
+            continue;
         if (signal.si_signo == SIGHUP) {
             log_file_reopen();
             audit_log_reopen();
