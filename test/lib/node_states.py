@@ -162,6 +162,9 @@ class FullDisk(Single):
         self.disk.fill()  # also takes the space that the node has freed
         return super().holds() and self.says("DISKFULL", "SET", "more", 1)
 
+    def release(self):
+        self.disk.make_room()  # a clean stop needs some
+
 
 class WaitsToJoin(State):
     """waiting to join"""
