@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
-#include <signal.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -16,6 +15,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "host/crash.h"
 #include "host/log_writer.h"
 
 #define LOG_FILE_MODE       0640
@@ -118,24 +118,6 @@ static void on_check_failed(const char *text, size_t len)
     log_writer_tell(writer, marked, (size_t)printed);
 }
 
-static void on_crash(int number)
-{
-    log_file_wait();
-    signal(number, SIG_DFL);
-    raise(number);
-}
-
-/* Sanitizers have handlers of their own, which stay. */
-static void crashes_prepare(void)
-{
-    static const int numbers[] = {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL};
-    for (unsigned i = 0; i < ARRAY_SIZE(numbers); i++) {
-        struct sigaction before, now = {.sa_handler = on_crash};
-        if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL)
-            sigaction(numbers[i], &now, NULL);
-    }
-}
-
 int log_file_open(const char *path)
 {
     if (path[0] != '\0') {
@@ -151,6 +133,6 @@ int log_file_open(const char *path)
         return st;
     logger_set_sink(journal_reads(log_fd) ? journal_line : log_writer_line, writer);
     check_output = on_check_failed;
-    crashes_prepare();
+    crash_prepare(log_fd, journal_reads(log_fd) ? "<3>" : "", log_file_wait);
     return 0;
 }

@@ -3,8 +3,8 @@
  * waits for the reader or the disk. Where systemd's journal reads, lines carry their level for it.
  *
  * What was logged before the process ends is written first: at an orderly end and at _exit() by
- * log_file_wait(), which their callers call, at a failed CHECK and a crash by signals' handlers set
- * here. Each waits for LOG_FILE_WAIT_MS at most. */
+ * log_file_wait(), which their callers call, at a failed CHECK and a crash before its report
+ * (host/crash.h). Each waits for LOG_FILE_WAIT_MS at most. */
 #pragma once
 
 #define LOG_FILE_WAIT_MS 1000

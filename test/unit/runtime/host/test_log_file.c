@@ -122,6 +122,8 @@ static void test_the_journal_gets_levels(void **state)
     assert_non_null(strstr(output, "\n<3>2"));
     end_of(end_refused, false);
     assert_non_null(strstr(output, "\n<3>torcd: can't start\n"));
+    end_of(end_fault, false);
+    assert_non_null(strstr(output, "\n<3>2"));
     journal = false;
 }
 
