@@ -1,5 +1,6 @@
 """A cluster whose clients (steady_load.py) never stop. Each wait for it also fails as soon as a client has found a wrong answer, or stalls."""
 
+import binascii
 import collections
 import contextlib
 import os
@@ -9,6 +10,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pages
 import program
 from cluster import Cluster, fields
 from report import WAIT_S, Failure, check, check_equal
@@ -17,7 +19,8 @@ from steady_load import Rows
 REPLICAS = 3
 STALL_S = 30  # a client whose requests fail or hang for so long has stalled
 LEVEL_S = 3  # replicas are level if a write reaches all of them in this time
-MARKS = 100  # keys: enough for some in each partition
+# A key in each of 256 partitions, which are ranges of 64 slots.
+MARKS = list({binascii.crc_hqx(key, 0) % 16384 // 64: key for key in (b"mark:%d" % n for n in range(10000))}.values())
 LOOK_S = 0.2  # between looks at the cluster, which take processor time from it
 ERRORS_SHOWN = 4  # kinds, for each step
 PACE = 1 / 3  # of what the cluster can take
@@ -31,12 +34,12 @@ def clock(seconds):
 class SteadyCluster(Cluster):
     """`step_s`: the longest that any wait may take. Waits also fail once `limit` has killed a node."""
 
-    def __init__(self, nodes, extra, step_s=WAIT_S, limit=None):
+    def __init__(self, nodes, extra, step_s=WAIT_S, **options):
         self.step_s = step_s
         self.clients = []
         self.marks = 0
         self.making = threading.Lock()
-        super().__init__(nodes, extra=extra, limit=limit)
+        super().__init__(nodes, extra=extra, **options)
 
     def make(self, extra=()):
         with self.making:  # steps that overlap may both add a node
@@ -84,13 +87,13 @@ class SteadyCluster(Cluster):
         with ThreadPoolExecutor(len(self.clients)) as pool:
             list(pool.map(cycle, [client for client in self.clients if isinstance(client, Rows)]))
 
-    def find_pace(self, seconds):
-        """Measures the clients while they all go as fast as they can, and slows each to PACE of its rate."""
+    def find_pace(self, seconds, pace=PACE):
+        """Measures the clients while they all go as fast as they can, and slows each to `pace` of its rate."""
         begin, before = time.monotonic(), [len(client.waits) for client in self.clients]
         self.until("the end of the measurement", lambda: time.monotonic() > begin + seconds)
         self.wait_served()
         for client, steps in zip(self.clients, before):
-            client.keep_pace(PACE * (len(client.waits) - steps) / (time.monotonic() - begin))
+            client.keep_pace(pace * (len(client.waits) - steps) / (time.monotonic() - begin))
 
     def wait_served(self):
         before = {client: len(client.waits) for client in self.clients if client.thread.is_alive()}
@@ -137,7 +140,7 @@ class SteadyCluster(Cluster):
         """Writes marks to all partitions. A replica that has them has applied all earlier writes of a strong keyspace; in a quorum
         keyspace, health says whether one lacks some."""
         self.marks += 1
-        mark, keys = b"%d" % self.marks, ["mark:%d" % n for n in range(MARKS)]
+        mark = b"%d" % self.marks
 
         def replies(i, keyspace, commands):
             with self.conn(i) as conn:
@@ -145,11 +148,11 @@ class SteadyCluster(Cluster):
                 return conn.pipeline(commands)
 
         def copies(keyspace):
-            held = [replies(i, keyspace, [("AT", "LOCAL", "GET", key) for key in keys]) for i in self.alive()]
+            held = [replies(i, keyspace, [("AT", "LOCAL", "GET", key) for key in MARKS]) for i in self.alive()]
             return min(values.count(mark) for values in zip(*held))
 
         for keyspace in sorted({client.keyspace.name for client in self.clients}):
-            replies(self.alive()[0], keyspace, [("SET", key, mark) for key in keys])
+            replies(self.alive()[0], keyspace, [("SET", key, mark) for key in MARKS])
             deadline = time.monotonic() + LEVEL_S
             while copies(keyspace) < REPLICAS:
                 if time.monotonic() > deadline:
@@ -169,3 +172,36 @@ class SteadyCluster(Cluster):
         """A scrub repairs what differs, so the logs must show that no earlier one had to."""
         check_equal([line for node in self.nodes for line in re.findall(r".* scrub_(?:differs|unjudged) .*", node.log_text())], [],
                     "differences that a scrub has logged")
+
+
+class UntunedCluster(SteadyCluster):
+    """It has the default election timeout, and reports the elections that were won in each step. Handovers count too."""
+
+    def __init__(self, nodes, extra, step_s, **options):
+        self.elections = {}  # by process, since a restart resets the counter
+        super().__init__(nodes, extra + pages.FLAGS, step_s, failover=True, **options)
+
+    def count_elections(self):
+        for node in (self.nodes[i] for i in self.alive()):
+            process = node.process
+            with contextlib.suppress(OSError):  # an overlapping step may be restarting it
+                if found := re.search(r"^torc_elections_total (\d+)", pages.fetch(node, "/metrics")[1], re.M):
+                    self.elections[process] = int(found[1])
+        check(self.elections, "no node has the metric of elections")
+        return sum(self.elections.values())
+
+    def kill(self, i):
+        self.count_elections()
+        super().kill(i)
+
+    def stop(self, i):
+        self.count_elections()
+        super().stop(i)
+
+    @contextlib.contextmanager
+    def step(self, name):
+        before = self.count_elections()
+        with super().step(name):
+            yield
+        total = self.count_elections()
+        print("%16d elections, %d since the start" % (total - before, total), flush=True)

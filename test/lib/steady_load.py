@@ -53,6 +53,9 @@ class Steady(Tally):
         """What read() has found must have each step below `least` that did not fail, and none from `most` on."""
         raise NotImplementedError
 
+    def check_between(self, found, begin, end):
+        self.check_found(found, bisect.bisect_left(self.ended, begin), bisect.bisect(self.began, end))
+
     def keep_pace(self, steps_per_s):
         self.interval_s = 1 / steps_per_s
 
@@ -207,4 +210,4 @@ def check_moment(clients, server, begin, end):
         begin = max(begin, client.began[newest]) if newest >= 0 else begin
         found.append(work)
     for client, work in zip(clients, found):
-        client.check_found(work, bisect.bisect_left(client.ended, begin), bisect.bisect(client.began, end))
+        client.check_between(work, begin, end)
