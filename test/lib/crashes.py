@@ -12,7 +12,7 @@ import subprocess
 FATAL = {signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV, signal.SIGSYS, signal.SIGTRAP}
 SANITIZER_STATUS = 86  # the default, 1, is also that of ordinary errors
 # Writing a report takes a while, so a test may kill the process before it ends by itself.
-REPORT = re.compile(r"^.*(?:(?:ERROR|WARNING): \w+Sanitizer|:\d+: runtime error: | error crashed signal=)", re.M)
+REPORT = re.compile(r"^.*(?:(?:ERROR|WARNING): \w+Sanitizer|:\d+: runtime error: | error crashed signal=|check_failed expression=)", re.M)
 REPORT_LINES, TAIL_LINES = 60, 40
 
 # For all programs that tests start, torc too. Options of the environment come last, and win.
@@ -51,7 +51,7 @@ class Process(subprocess.Popen):
         super().send_signal(number)
 
     def order_end(self):
-        """Called before the signal that ends it. It does not cover an end that came earlier."""
+        """Called before what ends it, such as a signal. It does not cover an end that came earlier."""
         self.found_dead = self.poll() is not None
         self.ordered |= not self.found_dead
 
@@ -68,7 +68,7 @@ class Process(subprocess.Popen):
                 text = log.read()
             report = REPORT.search(text)
             self.lines = text.splitlines()[-TAIL_LINES:]
-            if report:  # the line of a failed CHECK() comes before it
+            if report:
                 self.lines = text[:report.start()].splitlines()[-2:] + text[report.start():].splitlines()[:REPORT_LINES]
         return "\n".join(self.lines)
 

@@ -246,7 +246,7 @@ static void join_reply(const struct join *j, enum outcome outcome, const char *w
             j->address, PEER_PORT);
 }
 
-/* What was answered with an error does not happen later. */
+/* What was answered with an error does not happen later, unless that was UNCERTAIN. */
 static void join_end(struct join *j)
 {
     if (j->address[0] != '\0')

@@ -116,8 +116,8 @@ static int anew_done(struct server_cluster *sc)
     return st;
 }
 
-/* Returns false if the disk is full. The driver then stays in its phase, so a standalone node goes
- * on serving. An unfinished found-anew can't wait: that node already acts as a member. */
+/* Returns false if the disk is full. The driver then stays in its phase, so a founder goes on
+ * serving its data. An unfinished found-anew can't wait: that node already acts as a member. */
 static bool order_run(struct server_cluster *sc, const struct order *o)
 {
     static const char *const names[] = {
