@@ -93,11 +93,12 @@ lint: configure ## the linters alone: clang-tidy, shellcheck, pyflakes, mypy
 .PHONY: asan tsan
 tsan: export THREADED ?= 1
 asan tsan: SUITES ?= unit
+asan tsan: TIERS ?= $(if $(filter all,$(SUITES)),quick)
 asan tsan: ## unit tests under sanitizers; real servers with SUITES="budget cli" or SUITES=all (TIERS=quick leaves out what is long or timed)
 	tools/deps build test $(if $(filter-out unit,$(SUITES)),$(or $(TIERS),$(tiers_of_suites)))
 	cmake --preset $@ --log-level=WARNING
-	cmake --build --preset $@ --target suite_programs $(if $(filter unit all,$(SUITES)),units)
-	TORC_BUILD=build/$@ test/run $(TIERS:%=--tier %) $(filter-out all,$(SUITES))
+	cmake --build --preset $@ --target suite_programs $(if $(filter unit harness all,$(SUITES)),units)
+	TORC_BUILD=build/$@ ASAN_BUILD=build/$@ test/run $(TIERS:%=--tier %) $(filter-out all,$(SUITES))
 
 .PHONY: coverage
 coverage: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
