@@ -9,7 +9,7 @@ static const struct {
     const char *name, *sentence;
 } rows[PLANTED_COUNT] = {
     [PLANTED_none] = {"none", "no bug"},
-#define X(bug, text) [PLANTED_##bug] = {#bug, text},
+#define X(bug, workloads, text) [PLANTED_##bug] = {#bug, text},
 #include "base/planted.def"
 #undef X
 };

@@ -13,7 +13,7 @@
 
 enum planted {
     PLANTED_none,
-#define X(name, sentence) PLANTED_##name,
+#define X(name, workloads, sentence) PLANTED_##name,
 #include "base/planted.def"
 #undef X
     PLANTED_COUNT,
