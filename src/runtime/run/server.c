@@ -57,25 +57,12 @@
 
 static bool policy_keyspace_dropped(void *ctx, uint32_t keyspace)
 {
-    const struct server *server = ctx;
-    const struct node *node = __atomic_load_n(&server->shared.node, __ATOMIC_ACQUIRE);
-    if (node != NULL && __atomic_load_n(&node->dropped_stay, __ATOMIC_ACQUIRE) > 0)
-        return false;
     return server_cluster_keyspace_gone(ctx, keyspace);
 }
 
-/* Behind the clock, as tier_policy wants it, and behind that of all replicas. */
 static uint64_t policy_purge_before_ms(void *ctx)
 {
-    struct server *server = ctx;
-    uint64_t replicas_ms = atomic_load(&server->purge_ms), now_ms = os_wall_ms();
-    now_ms = replicas_ms < now_ms ? replicas_ms : now_ms;
-    return now_ms > PURGE_LAG_MS ? now_ms - PURGE_LAG_MS : 0;
-}
-
-static bool policy_purge_tombstones(void *ctx)
-{
-    return true;
+    return retention_purge_before_ms(&((struct server *)ctx)->retention, os_wall_ms());
 }
 
 static int policy_sync_log(void *ctx)
@@ -234,6 +221,7 @@ static int shard_make(struct server *server, unsigned id)
         return st;
     }
     shard_thread_attach(t, shard, front_create(server->fronts, shard));
+    server->retention.shards[server->retention.count++] = &t->groups.retention;
     return 0;
 }
 
@@ -399,11 +387,12 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     if (server->sizes.table_raised)
         log_event(LOG_NOTICE, "table_memory_raised", "from=%" PRId64 " to=%" PRIu64 " shards=%u",
                   settings->table_memory, server->sizes.table_bytes, server->sizes.shards);
+    server->retention.purge_lag_ms = PURGE_LAG_MS;
     struct tier_policy policy = {
         .ctx = server,
         .keyspace_dropped = policy_keyspace_dropped,
         .purge_before_ms = policy_purge_before_ms,
-        .purge_tombstones = policy_purge_tombstones,
+        .purge_tombstones = retention_purge_tombstones,
         .sync_log = policy_sync_log,
         .failed = policy_failed,
     };
@@ -544,7 +533,7 @@ static void tick(struct server *server)
         server_truncate(server);
         server_snapshot_tick(server);
         ballast_keep(&server->dir.ballast);
-        atomic_store(&server->purge_ms, server_cluster_purge_ms(server));
+        retention_tick(&server->retention);
         server_room_tick(server);
         tier_rocks_files_max(server->dir.tier, atomic_load(&server->cold_files));
         tier_rocks_compact(server->dir.tier); /* what fails is tried again, and told */

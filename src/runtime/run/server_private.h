@@ -49,8 +49,7 @@ struct server {
     struct top_page *top;
     struct server_advertise *advertise; /* NULL: advertise-host is not set, or not needed */
     atomic_bool ready;                  /* run/http/server_ready.h */
-    /* server_cluster_purge_ms() at the last tick: compactions outlive the shards' threads. */
-    _Atomic uint64_t purge_ms;
+    struct retention retention;
     bool durable, is_backup;
     bool keyspaces_unstored, untruncated; /* server_truncate() failed there last, and has told it */
     bool libraries_stored; /* the stored map bars older builds: node/node_libraries.h */
@@ -59,9 +58,7 @@ struct server {
     atomic_int gave_up;     /* what server_give_up() was told; 0: it was not called */
     atomic_uint cold_files; /* files that the cold tier may keep open (host/open_files.h) */
     uint64_t cold_rewrite_after_s, cold_rewrite_ms; /* as the tier was told, and when */
-    uint64_t truncate_again_ms;                     /* server_truncate() rests until then */
-    uint64_t truncated_lsn; /* asked for so far; relaxed atomic, INFO shows it */
-    uint64_t startup_bytes; /* of memory in use before there were data */
+    uint64_t startup_bytes;                         /* of memory in use before there were data */
 
     pthread_mutex_t snapshot_lock;
     struct snapshot *snapshot; /* under way */

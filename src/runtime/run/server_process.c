@@ -162,5 +162,5 @@ void server_process(void *ctx, struct node_process *process)
         process->log_sync_us_now = stats.sync_us_now;
     }
     process->log_lines_dropped = log_file_dropped();
-    process->log_start_lsn = __atomic_load_n(&server->truncated_lsn, __ATOMIC_RELAXED);
+    process->log_start_lsn = __atomic_load_n(&server->retention.truncated_lsn, __ATOMIC_RELAXED);
 }

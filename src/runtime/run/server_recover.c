@@ -18,7 +18,6 @@
 #define LONG_RECORD_BYTES    (1u << 20)
 #define PRESSURE_WAIT        900 /* per mille: replay waits for flushes from here on */
 #define META_KEYSPACES       "keyspaces"
-#define TRUNCATE_AGAIN_MS    1000
 
 struct recovery {
     struct server *server;
@@ -287,33 +286,34 @@ int server_store_keyspaces(struct server *server)
     return st;
 }
 
-/* What fails is said once, and tried again a second later: it takes a sync and shard 0's time. */
-void server_truncate(struct server *server)
+static int log_store_keyspaces(void *ctx)
 {
-    uint64_t lsn = UINT64_MAX;
-    for (unsigned i = 0; i < server->shared.count; i++) {
-        uint64_t cut =
-            atomic_load_explicit(&server->shared.threads[i]->groups.cut_lsn, memory_order_acquire);
-        lsn = cut < lsn ? cut : lsn;
-    }
-    if (lsn <= server->truncated_lsn || os_mono_ms() < server->truncate_again_ms)
-        return;
-    server->truncate_again_ms = os_mono_ms() + TRUNCATE_AGAIN_MS;
+    struct server *server = ctx;
     int st = server_store_keyspaces(server);
     if (st < 0 && !server->keyspaces_unstored)
         log_event(LOG_ERROR, "keyspaces_not_stored", "error=%s", status_text(st));
     server->keyspaces_unstored = st < 0;
-    if (st < 0)
-        return;
-    st = datadir_log_needed(&server->dir, lsn);
+    return st;
+}
+
+static int log_cut(void *ctx, uint64_t lsn)
+{
+    struct server *server = ctx;
+    int st = datadir_log_needed(&server->dir, lsn);
     if (st < 0 && !server->untruncated)
         log_event(LOG_ERROR, "log_not_truncated", "error=%s", status_text(st));
     server->untruncated = st < 0;
     if (st < 0)
-        return;
-    server->truncate_again_ms = 0;
+        return st;
     committer_truncate(server->shared.committer, lsn);
-    __atomic_store_n(&server->truncated_lsn, lsn, __ATOMIC_RELAXED);
+    return 0;
+}
+
+/* What fails is said once, and tried again a second later: it takes a sync and shard 0's time. */
+void server_truncate(struct server *server)
+{
+    static const struct retention_log_ops ops = {log_store_keyspaces, log_cut};
+    retention_truncate(&server->retention, os_mono_ms(), &ops, server);
 }
 
 void server_work_finish(struct server *server)

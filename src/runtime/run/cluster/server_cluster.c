@@ -259,11 +259,13 @@ static int groups_open(struct server_cluster *sc, unsigned i)
         .log_keep_bytes = KEEP_BYTES,
         .log_pool_bytes = server->sizes.log_bytes_max / POOL_PART,
     };
-    g->log_bytes_max = server->sizes.log_bytes_max;
-    g->log_segment_bytes = (uint64_t)server->settings->log_segment_bytes;
+    g->retention.log_bytes_max = server->sizes.log_bytes_max;
+    g->retention.cut_every_us = RETENTION_CUT_US;
+    g->retention.log_segment_bytes = (uint64_t)server->settings->log_segment_bytes;
     g->cluster = i == sc->home ? sc->cluster : NULL;
     g->leaders = mem_zalloc(server->shared.node->places * sizeof(*g->leaders));
     st = groups_create(&options, &g->groups);
+    g->retention.groups = g->groups;
     if (st == 0)
         st = cluster_shard_create(sc->cluster, t->shard, &g->cluster_shard);
     return st;
@@ -367,17 +369,6 @@ bool server_cluster_keyspace_gone(struct server *server, uint32_t keyspace)
 {
     struct server_cluster *sc = __atomic_load_n(&server->cluster, __ATOMIC_ACQUIRE);
     return sc != NULL && server_views_keyspace_gone(sc->views, keyspace);
-}
-
-uint64_t server_cluster_purge_ms(const struct server *server)
-{
-    uint64_t earliest = UINT64_MAX;
-    for (unsigned i = 0; i < server->shared.count; i++) {
-        uint64_t ms =
-            atomic_load_explicit(&server->shared.threads[i]->groups.purge_ms, memory_order_relaxed);
-        earliest = ms < earliest ? ms : earliest;
-    }
-    return earliest;
 }
 
 /* --- for people --- */

@@ -42,5 +42,3 @@ int64_t server_cluster_clock_ahead_ms(const struct server *server);
 
 /* Whether the cold tier may forget the keyspace's rows; any thread. */
 bool server_cluster_keyspace_gone(struct server *server, uint32_t keyspace);
-/* No replica needs the rows that expired before. Only while the shards' threads exist. */
-uint64_t server_cluster_purge_ms(const struct server *server);

@@ -19,10 +19,7 @@ struct server_views {
 
     atomic_bool clustered;
     pthread_mutex_t lock;
-    /* What the cold tier may go by: it is in this node's log, and synced; and no shard has a use
-     * for what it calls dropped. */
-    struct cluster_view *pending, *durable;
-    uint64_t pending_lsn;
+    struct retention_drops drops; /* with the lock */
 };
 
 static struct shard_thread *home_of(const struct server_views *v)
@@ -80,13 +77,10 @@ static void run_view(struct env_task *task, struct shard *s)
 static void note_durable(struct server_views *v, struct cluster_view *view)
 {
     struct env *env = &home_of(v)->env;
-    if (!has_state(view))
+    if (v->shared->committer == NULL)
         return;
     pthread_mutex_lock(&v->lock);
-    if (v->pending == NULL && v->shared->committer != NULL) {
-        v->pending = cluster_view_ref(view);
-        v->pending_lsn = env->ops->log_end_lsn(env);
-    }
+    retention_drops_note(&v->drops, view, env->ops->log_end_lsn(env));
     pthread_mutex_unlock(&v->lock);
 }
 
@@ -179,25 +173,10 @@ bool server_views_are_clustered(const struct server_views *v)
     return atomic_load(&v->clustered);
 }
 
-static bool retired(const struct server_views *v, uint64_t epoch)
-{
-    for (unsigned i = 0; i < v->shared->count; i++) {
-        const struct shard *s = v->shared->threads[i]->shard;
-        if (s == NULL || __atomic_load_n(&s->retired_epoch, __ATOMIC_ACQUIRE) < epoch)
-            return false;
-    }
-    return true;
-}
-
 void server_views_tick(struct server_views *v)
 {
     pthread_mutex_lock(&v->lock);
-    if (v->pending != NULL && committer_synced_lsn(v->shared->committer) >= v->pending_lsn &&
-        retired(v, cluster_state_epoch(v->pending->state))) {
-        cluster_view_unref(v->durable);
-        v->durable = v->pending;
-        v->pending = NULL;
-    }
+    retention_drops_tick(&v->drops, v->shared->node, committer_synced_lsn(v->shared->committer));
     pthread_mutex_unlock(&v->lock);
 }
 
@@ -205,9 +184,9 @@ bool server_views_keyspace_gone(struct server_views *v, uint32_t keyspace)
 {
     struct node *node = __atomic_load_n(&v->shared->node, __ATOMIC_ACQUIRE);
     if (!atomic_load(&v->clustered))
-        return node != NULL && node_keyspace_gone(node, keyspace);
+        return retention_keyspace_gone(node, NULL, keyspace);
     pthread_mutex_lock(&v->lock);
-    bool gone = v->durable != NULL && cluster_state_dropped(v->durable->state, keyspace);
+    bool gone = retention_keyspace_gone(node, &v->drops, keyspace);
     pthread_mutex_unlock(&v->lock);
     return gone;
 }
@@ -230,8 +209,7 @@ void server_views_free(struct server_views *v)
     if (v == NULL)
         return;
     cluster_view_unref(v->latest);
-    cluster_view_unref(v->pending);
-    cluster_view_unref(v->durable);
+    retention_drops_done(&v->drops);
     pthread_mutex_destroy(&v->lock);
     free(v);
 }

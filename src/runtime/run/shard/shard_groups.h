@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "cluster/driver/cluster.h"
+#include "cluster/driver/retention.h"
 #include "group/groups.h"
 
 struct shard_thread;
@@ -18,21 +19,15 @@ struct shard_groups {
     struct groups *groups; /* NULL: none */
     struct cluster_shard *cluster_shard;
     struct cluster *cluster; /* on the shard that has the cluster log; else NULL */
-    uint64_t log_bytes_max;  /* beyond it what keeps the log is written anew */
-    uint64_t log_segment_bytes;
-    bool any;            /* groups_any() */
-    uint64_t synced_lsn; /* as the groups saw it last */
-    uint64_t asked_lsn;  /* the log's end at the last sync that they asked for */
-    uint64_t cut_us, look_us, flush_us, rewrite_next_lsn, released_lsn;
+    struct retention_shard retention;
+    uint64_t synced_lsn;             /* as the groups saw it last */
+    uint64_t asked_lsn;              /* the log's end at the last sync that they asked for */
     uint64_t *leaders;               /* by partition, as seen at the last look */
-    _Atomic uint64_t cut_lsn;        /* this shard needs nothing of the log below */
-    _Atomic uint64_t purge_ms;       /* rows that expired before: no replica's time is earlier */
     _Atomic uint64_t leader_changes; /* seen here, ever */
     atomic_uint unfit; /* replicas that are damaged, or not this life's: to be rebuilt */
 };
 
-void shard_groups_turn(struct shard_thread *t);  /* last before shard_turn_end() */
-void shard_groups_ended(struct shard_thread *t); /* behind it */
+void shard_groups_turn(struct shard_thread *t); /* last before shard_turn_end() */
 /* Whether something waits for a turn; asked before the thread sleeps. */
 bool shard_groups_waiting(const struct shard_thread *t);
 bool shard_groups_await_sync(const struct shard_thread *t);

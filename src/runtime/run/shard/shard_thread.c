@@ -293,7 +293,7 @@ static void turn_end(struct shard_thread *t)
     if (limited)
         shard_memory_publish(t);
     sync_turn(t);
-    shard_groups_ended(t);
+    retention_cut(&t->groups.retention);
     atomic_store_explicit(&t->flushed_lsn, engine_flushed_lsn(t->shard->engine),
                           memory_order_release);
     engine_log_bytes(t->shard->engine,
@@ -410,6 +410,7 @@ static void on_loads(void *budget, int64_t bytes)
 void shard_thread_attach(struct shard_thread *t, struct shard *shard, struct front *front)
 {
     t->shard = shard;
+    t->groups.retention.shard = shard;
     t->front = front;
     engine_watch_loads(shard->engine, on_loads, &shard->node->large.budget);
 }
