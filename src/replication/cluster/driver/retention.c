@@ -72,16 +72,24 @@ void retention_truncate(struct retention *r, uint64_t mono_ms, const struct rete
 
 /* --- expired rows --- */
 
-/* The time that nothing applied here later comes before. A replica that has applied all that it
- * knows of, and leads or hears its leader (for an election's time-out at most), is of the present:
- * what comes is stamped later than that, but for the skew of clocks and what is under way. Else it
- * is of the time of what it applied last. now_ms 0: no other clock has confirmed this one. */
-static uint64_t time_ms(const struct group_status *status, uint64_t now_ms)
+/* No entry that this replica applies later is stamped before this time, apart from clock skew and
+ * what is under way. For a replica that has applied its whole log, that is now if it has a lease,
+ * or when a leader last confirmed that it lacks nothing. To hear a leader is not enough: the
+ * entries may still be to come. now_ms 0: no other clock has confirmed this one. */
+static uint64_t time_ms(const struct group *group, uint64_t now_ms, uint64_t mono_us)
 {
-    const struct raft_status *raft = &status->raft;
-    bool level = status->state == GROUP_RUNNING && raft->applied == raft->last_index &&
-                 (raft->role == RAFT_LEADER ? raft->leased : raft->leader != 0);
-    return level && now_ms != 0 ? now_ms : hlc_wall_ms(status->applied_stamp);
+    struct group_status status;
+    group_status(group, &status);
+    const struct raft_status *raft = &status.raft;
+    uint64_t applied_ms = hlc_wall_ms(status.applied_stamp), stale_us;
+    if (now_ms == 0 || status.state != GROUP_RUNNING || raft->applied != raft->last_index ||
+        (raft->role == RAFT_LEADER ? !raft->leased : raft->leader == 0))
+        return applied_ms;
+    if (raft->role == RAFT_LEADER || PLANTED(purge_trusts_heartbeat))
+        return now_ms;
+    if (group_staleness(group, mono_us, &stale_us) != 0)
+        return applied_ms;
+    return now_ms - lower(now_ms, stale_us / 1000);
 }
 
 /* The time of the first command that a start would apply again, or a replica that gets a snapshot
@@ -109,15 +117,15 @@ bool retention_look(struct retention_shard *r, bool segment_lent)
         return false;
     r->look_us = r->shard->now_us + RETENTION_LOOK_US;
     uint64_t now_ms = groups_now_ms(r->groups), horizon_ms = now_ms, oldest_ms = UINT64_MAX;
+    /* Messages of this turn may have been heard after its begin. */
+    uint64_t mono_us = r->shard->env->ops->now_mono_us(r->shard->env);
     bool known = groups_clock_known(r->groups);
     struct group *group;
     for (uint32_t at = 0; (group = groups_next(r->groups, &at)) != NULL;) {
         if (group_id(group) == r->shard->node->partitions)
             continue; /* the cluster log's rows do not expire */
-        struct group_status status;
-        group_status(group, &status);
         if (!PLANTED(purge_ignores_lag))
-            horizon_ms = lower(horizon_ms, time_ms(&status, known ? now_ms : 0));
+            horizon_ms = lower(horizon_ms, time_ms(group, known ? now_ms : 0, mono_us));
         oldest_ms = lower(oldest_ms, unflushed_ms(r, group));
     }
     flush_old(r, oldest_ms, now_ms);
