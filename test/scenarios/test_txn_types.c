@@ -472,34 +472,41 @@ static void test_one_holds_up_nobody(void **state)
     end(c);
 }
 
-/* Plain writes don't starve, although the lane relocks its keys as soon as it releases them. */
+#define ROUNDS         30 /* in a round each worker makes one transaction */
+#define ROUNDS_PER_POP 5
+
+/* Plain writes don't starve, although the lane relocks its keys as soon as it releases them. A LOCK
+ * that arrives before the release still overtakes them, so one wait has no bound, in seconds or in
+ * rounds. Their average is about one round; a write that starves waits for all. */
 static bool pops_get_their_turn(void)
 {
-    struct client *c = start(15);
+    static const char pop[] = "INCR a\r\nINCR {b}n\r\nINCR c\r\nINCR d\r\nPING\r\n";
+    struct client *c = start(11);
     struct workers w = {0};
-    uint64_t longest_us = 0, begun_us = 0, pops = 0;
+    unsigned execs = 0, pops = 0;
     workers_ask(&w, ENQUEUE ENQUEUE);
-    for (unsigned n = 0; n < 1000; n++) {
-        for (unsigned i = 0; i < WORKERS; i++)
-            if (ponged(w.c[i]))
-                say(w.c[i], "MULTI\r\nINCR a\r\nINCR b2\r\nINCR {b}n\r\nINCR c\r\nINCR d\r\nEXEC"
-                            "\r\nPING\r\n");
+    for (unsigned n = 0; execs < ROUNDS * WORKERS; n++) {
+        assert_true(n < 40000);
+        for (unsigned i = 0; i < WORKERS; i++) {
+            if (!ponged(w.c[i]))
+                continue;
+            execs++;
+            say(w.c[i], "MULTI\r\nINCR a\r\nINCR b2\r\nINCR {b}n\r\nINCR c\r\nINCR d\r\nEXEC"
+                        "\r\nPING\r\n");
+        }
         if (n == 0 || ponged(c)) {
-            pops++;
-            begun_us = world_now_us(rig.world);
-            say(c, "INCR a\r\nINCR {b}n\r\nINCR c\r\nINCR d\r\nPING\r\n");
+            pops += n > 0;
+            say(c, pop);
         }
         rig_run(&rig, 500);
-        uint64_t took_us = world_now_us(rig.world) - begun_us;
-        longest_us = took_us > longest_us ? took_us : longest_us;
     }
-    print_message("%" PRIu64 " plain writes, %" PRIu64 " ms at most\n", pops, longest_us / 1000);
+    print_message("%u plain writes in %u rounds\n", pops, ROUNDS);
     await_pong(c);
     for (unsigned i = 0; i < WORKERS; i++)
         await_pong(w.c[i]);
     workers_free(&w);
     end(c);
-    return longest_us < 100000;
+    return pops >= ROUNDS / ROUNDS_PER_POP;
 }
 
 static void test_pops_get_their_turn(void **state)
