@@ -162,6 +162,23 @@ static uint64_t print_kinds(FILE *to, const struct report *r)
     return missing;
 }
 
+/* Returns 1 if a compaction should have forgotten a row, and none has. */
+static uint64_t print_unforgotten(FILE *to, const struct report *r)
+{
+    if (find_mark(r, WORKLOAD_FORGOT) < r->marks_count)
+        return 0;
+    if (r->workload->keeps_rows != NULL) {
+        fprintf(to, "no seed forgot a row: %s\n", r->workload->keeps_rows);
+        return 0;
+    }
+    if (r->seeds < REPORT_MARKS_SEEDS && !r->must_forget) {
+        fprintf(to, "no seed forgot a row: that fails from %d seeds on\n", REPORT_MARKS_SEEDS);
+        return 0;
+    }
+    fprintf(to, "FAILED no seed forgot a row\n");
+    return 1;
+}
+
 uint64_t report_print(FILE *to, struct report *r)
 {
     uint64_t took_ms = now_ms() - r->began_ms + 1, seeds = r->seeds > 0 ? r->seeds : 1;
@@ -180,6 +197,7 @@ uint64_t report_print(FILE *to, struct report *r)
     print_average(to, "membership changes", r->counts.changes, seeds);
     print_average(to, "faults skipped\n", r->skipped, seeds);
     uint64_t failed = r->failed + print_kinds(to, r);
+    failed += print_unforgotten(to, r);
     if (r->seeds >= REPORT_COVERAGE_SEEDS) {
         failed += thin(to, "operations", r->counts.operations, r->workload->operations_min, seeds);
         failed += thin(to, "elections or membership changes",

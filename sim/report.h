@@ -19,6 +19,7 @@ struct report {
     struct world_mark marks[WORLD_MARKS_MAX * 2];
     size_t marks_count;
     uint64_t began_ms;
+    bool must_forget; /* WORKLOAD_FORGOT is required even below REPORT_MARKS_SEEDS */
 };
 
 struct report report_make(const struct workload *workload);

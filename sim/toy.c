@@ -392,6 +392,7 @@ static void end(void *run, struct workload_counts *ret_counts)
 const struct workload workload_toy = {
     .name = "toy",
     .about = "registers on single servers with a commit log each",
+    .keeps_rows = "the toy has no store",
     .operations_min = 5000,
     .create = create,
     .faulty_us = faulty_us,
@@ -403,6 +404,7 @@ const struct workload workload_toy = {
 const struct workload workload_canary = {
     .name = "canary",
     .about = "the toy with a wrong answer in every run, which must be found",
+    .keeps_rows = "the toy has no store",
     .create = create_canary,
     .faulty_us = faulty_us,
     .heal = heal,

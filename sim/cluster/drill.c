@@ -61,8 +61,10 @@ static void print_reply(struct buffer *out, const struct resp_reply *r)
         buffer_append_str(out, "nil");
     else if (r->type == RESP_REPLY_INTEGER)
         buffer_printf(out, "%" PRId64, r->integer);
+    else if (r->type == RESP_REPLY_ERROR)
+        buffer_printf(out, "-%s", (const char *)r->data);
     else if (r->data != NULL)
-        buffer_printf(out, "%s%s", r->type == RESP_REPLY_ERROR ? "-" : "", (const char *)r->data);
+        buffer_append(out, r->data, r->len);
     for (size_t i = 0; i < r->count; i++) {
         buffer_append_str(out, i > 0 ? " " : "");
         print_reply(out, &r->items[i]);

@@ -32,6 +32,11 @@
     X(drop)                  \
     /* drills_moves.c */     \
     X(moved_back)            \
+    /* drills_purge.c */     \
+    X(purge_cut_off)         \
+    X(purge_catching_up)     \
+    X(purge_replayed)        \
+    X(purge_under_backup)    \
     /* drills_strong.c */    \
     X(snapshot_hides_commit) \
     X(came_and_went)         \

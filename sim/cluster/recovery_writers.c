@@ -75,6 +75,10 @@ static void send_write(struct writer *w)
     w->sent_us = world_now_us(w->of->sim->world);
     if (w->appends)
         buffer_printf(&lines, "APPEND a%03u %06u,\r\n", w->first + w->key, w->number);
+    if (w->appends && !w->home) {
+        buffer_printf(&lines, "SET c%03u 1 PX 1\r\n", w->first + w->key);
+        w->awaited++;
+    }
     buffer_printf(&lines, "SET b%03u %06u,%0*u\r\n", w->first + w->key, w->number,
                   w->home ? RECOVERY_WRITE_BYTES - TOKEN_BYTES : 1, 0);
     cluster_conn_send(&w->conn, buffer_slice(&lines));

@@ -3,7 +3,8 @@
  *
  * A write has a number. It appends that number to the key aN, so every replica must read that row,
  * and sets the key bN to the number and some padding. In "q" it only sets. The first writes fill
- * all keys, and later ones pick a key at random. A write that fails is not repeated. */
+ * all keys, and later ones pick a key at random. A write that fails is not repeated.
+ * In "s" a write also sets cN, which expires at once, so that compactions have rows to forget. */
 #pragma once
 
 #include "sim/node/cluster_app.h"

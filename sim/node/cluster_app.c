@@ -18,15 +18,13 @@
 #include "route/field_expiry.h"
 #include "sim/node/cluster_conn.h"
 #include "sim/node/cluster_parts.h"
+#include "sim/node/cluster_upkeep.h"
 #include "sim/node/cluster_watch.h"
 #include "sim/node/reshard_watch.h"
 #include "sim/world/tier.h"
 #include "store/engine_limit.h"
 #include "store/tier.h"
 #include "wire/version.h"
-
-#define META_KEYSPACES "keyspaces" /* as in run/server_recover.c */
-#define SCAN_EVERY_S   4           /* on average, a compaction reads all rows so often */
 
 /* --- hooks --- */
 
@@ -92,6 +90,8 @@ static void hook_publish(void *ctx, struct cluster_view *view)
         cluster_view_unref(h->parts[i].view);
         h->parts[i].view = i == 0 ? view : cluster_view_ref(view);
     }
+    if (h->log_open)
+        retention_drops_note(&h->drops, view, h->ops->log_end_lsn(process_env(h->p)));
     cluster_watch_view(h->sim, view);
     reshard_watch_view(h->sim, view);
 }
@@ -240,16 +240,6 @@ static void clock_keep(struct cluster_host *h)
         (struct cluster_sim_clock){h->node->clock_kept, clock_own_ms(h->p), process_boot(h->p)};
 }
 
-/* A standalone node resumes its clock as torcd does. A simulated member starts at its wall clock.
- */
-static uint64_t clock_start(const struct cluster_host *h)
-{
-    uint64_t wall_ms = process_wall_ms(h->p);
-    if (h->sim->in[process_id(h->p)] || h->sim->cluster[process_id(h->p)] != 0)
-        return wall_ms;
-    return identity_clock_resume_ms(process_identity(h->p), wall_ms);
-}
-
 static uint64_t clock_kept_read(const struct cluster_host *h)
 {
     const struct cluster_sim_clock *k = &h->sim->clock[process_id(h->p)];
@@ -264,7 +254,7 @@ static int keyspaces_load(struct cluster_host *h)
 {
     BUFFER_AUTO struct buffer stored = {0};
     struct tier *tier = process_tier(h->p);
-    int st = tier->ops->get_meta(tier, slice_str(META_KEYSPACES), &stored);
+    int st = tier->ops->get_meta(tier, slice_str(CLUSTER_META_KEYSPACES), &stored);
     if (st == ST_NOTFOUND && world_reshards(h->sim->world))
         node_begin_with_homes(h->node);
     return st == ST_NOTFOUND ? 0 : st == 0 ? node_load_meta(h->node, buffer_slice(&stored)) : st;
@@ -323,7 +313,7 @@ static int host_start(struct process *p)
         .field_ttls = process_identity(p)->field_ttls,
         .hash_seed = 5,
         .hlc_floor = process_identity(p)->clock_max == 0 ? 1 : process_identity(p)->clock_max,
-        .now_ms = clock_start(h),
+        .now_ms = identity_clock_resume_ms(process_identity(p), process_wall_ms(p)),
         .clock_kept = clock_kept_read(h),
     };
     int st = node_create(&node, &h->node);
@@ -354,6 +344,8 @@ static int host_start(struct process *p)
     for (unsigned i = 0; st == 0 && i < h->shards; i++)
         st = make_groups(h, &h->parts[i]);
     h->groups = h->parts[0].groups;
+    if (st == 0)
+        cluster_upkeep_begin(h);
     return st;
 }
 
@@ -368,6 +360,7 @@ static int host_recovered(struct process *p, const struct log_recovery *report)
     struct cluster_host *h = process_user(p);
     if (process_log_lost(p, report))
         return ST_CORRUPT;
+    h->log_open = true;
     node_recovered(h->node);
     h->node->log_past = process_log_past(p);
     if (h->sim->clock_reserved)
@@ -425,10 +418,10 @@ static void host_stop(struct process *p)
     }
     for (unsigned i = 0; i < h->shards; i++)
         shard_free(h->parts[i].shard);
+    cluster_upkeep_end(h);
     node_free(h->node);
     settings_unref(h->settings);
     buffer_free(&h->promise);
-    buffer_free(&h->map);
     process_env(p)->ops = h->ops;
     process_set_user(p, NULL);
     free(h);
@@ -497,65 +490,6 @@ static void host_message(struct process *p, unsigned from, struct slice bytes)
         cluster_parts_frame(h, bytes);
 }
 
-/* As server_truncate() does it: the map is stored before any of the log is cut off, and nothing
- * older than the map may be lost. false: not yet. */
-static bool keyspaces_stored(struct cluster_host *h)
-{
-    struct env *env = process_env(h->p);
-    struct tier *tier = process_tier(h->p);
-    uint64_t version = node_keyspaces_version(h->node);
-    if (version == h->node->keyspaces_stored_version)
-        return true;
-    if (h->map.len == 0 || h->map_version != version) {
-        buffer_clear(&h->map);
-        node_keyspaces_encode(h->node, &h->map);
-        h->map_version = version;
-        h->map_lsn = env->ops->log_end_lsn(env);
-    }
-    if (env->ops->synced_lsn(env) < h->map_lsn ||
-        tier->ops->put_meta(tier, slice_str(META_KEYSPACES), buffer_slice(&h->map)) != 0)
-        return false;
-    h->node->keyspaces_stored_version = version;
-    return true;
-}
-
-/* With log_bytes_max, as rewrite() in run/shard/shard_groups.c. */
-static void rewrite(struct cluster_host *h, struct cluster_part *part, uint64_t end_lsn)
-{
-    uint64_t bytes_max = h->sim->log_bytes_max;
-    if (bytes_max == 0) {
-        groups_rewrite(part->groups, end_lsn > 300000 ? end_lsn - 300000 : 0);
-    } else if (h->log_bytes >= bytes_max) {
-        shard_flush(part->shard);
-        groups_rewrite(part->groups, end_lsn - bytes_max / 2);
-    }
-}
-
-static void host_upkeep(struct cluster_host *h)
-{
-    struct env *env = process_env(h->p);
-    if (h->shard->now_us < h->upkeep_us)
-        return;
-    h->upkeep_us = h->shard->now_us + 1000000;
-    uint64_t end_lsn = env->ops->log_end_lsn(env);
-    uint64_t lsn = UINT64_MAX;
-    for (unsigned i = 0; i < h->shards; i++) {
-        struct cluster_part *part = &h->parts[i];
-        if (prng_below(&h->sim->prng, 4) == 0)
-            shard_flush(part->shard);
-        rewrite(h, part, end_lsn);
-        uint64_t retain = groups_retain_lsn(part->groups);
-        uint64_t flushed = engine_flushed_lsn(part->engine);
-        lsn = retain < lsn ? retain : lsn;
-        lsn = flushed < lsn ? flushed : lsn;
-    }
-    h->log_bytes = lsn < end_lsn ? end_lsn - lsn : 0;
-    if (keyspaces_stored(h))
-        process_truncate(h->p, lsn);
-    if (h->sim->heals)
-        tier_model_heal(process_tier_model(h->p), prng_below(&h->sim->prng, SCAN_EVERY_S) == 0);
-}
-
 static bool host_turn_end(struct process *p)
 {
     struct cluster_host *h = process_user(p);
@@ -565,7 +499,7 @@ static bool host_turn_end(struct process *p)
         grpc_port_run(h->port);
     for (unsigned i = 0; h->late && i < h->shards; i++)
         shard_turn_late(h->parts[i].shard);
-    host_upkeep(h);
+    cluster_upkeep_turn(h);
     cluster_turn(h->cluster);
     clock_keep(h);
     for (unsigned i = 0; i < h->shards; i++) {
@@ -574,8 +508,10 @@ static bool host_turn_end(struct process *p)
         if (h->draining)
             cluster_shard_drain(part->cluster_shard);
         h->drained |= h->draining;
+        cluster_upkeep_shard(part);
         groups_turn(part->groups);
         more |= shard_turn_end(part->shard);
+        retention_cut(&part->retention);
         if (part->front != NULL)
             front_turn_end(part->front, false);
     }

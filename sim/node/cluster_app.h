@@ -5,6 +5,7 @@
 
 #include "base/list.h"
 #include "cluster/driver/cluster.h"
+#include "cluster/driver/retention.h"
 #include "command/front.h"
 #include "machine/machine.h"
 #include "node/config.h"
@@ -32,6 +33,7 @@ struct cluster_part { /* a shard of it */
     struct front *front;
     struct cluster_view *view; /* to be handed to it */
     struct env_task *mail, *mail_last;
+    struct retention_shard retention;
     bool unheld;
 };
 
@@ -49,12 +51,14 @@ struct cluster_host { /* one life of a process */
     const struct env_ops *ops; /* of the environment, under the tap */
     struct env_ops tapped;
     bool told[CLUSTER_SIM_NODES + 1]; /* where links go */
-    bool recovered, draining;
+    bool log_open, recovered, draining;
     bool late;           /* the turn was found to be long */
     uint64_t sampled_us; /* the CPU time that busy_look() is told */
     bool drained;        /* it was, and is given no leadership in this life */
     uint64_t identify, identify_us, promise_us, upkeep_us;
-    uint64_t log_bytes; /* that were needed at the last upkeep */
+    struct retention retention;
+    struct retention_drops drops;
+    uint64_t tick_us;
     struct buffer promise;
     bool promising;
     struct buffer map; /* of keyspaces, to be stored once the log is synced up to there */

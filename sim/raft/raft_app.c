@@ -114,7 +114,12 @@ static int make_groups(struct raft_app *a)
         .limits = plan->limits,
         .log_keep_bytes = plan->log_keep_bytes,
     };
-    return groups_create(&options, &a->groups);
+    int st = groups_create(&options, &a->groups);
+    a->retention = (struct retention_shard){.shard = a->shard,
+                                            .groups = a->groups,
+                                            .log_bytes_max = plan->log_rewrite_bytes,
+                                            .log_segment_bytes = plan->segment_bytes};
+    return st;
 }
 
 static int app_start(struct process *p)
@@ -132,8 +137,9 @@ static int app_start(struct process *p)
 
     a->settings = settings_new();
     a->node = make_node(a);
-    process_tier_policy(
-        p, &(struct tier_policy){.ctx = a->node, .keyspace_dropped = keyspace_dropped});
+    process_tier_policy(p, &(struct tier_policy){.ctx = a->node,
+                                                 .keyspace_dropped = keyspace_dropped,
+                                                 .purge_tombstones = retention_purge_tombstones});
     int st = make_engine(a);
     if (st == 0)
         st = shard_create(a->node, a->env, 0, a->engine, &a->shard);
@@ -251,22 +257,16 @@ static void app_synced(struct process *p, uint64_t lsn)
     shard_synced(a->shard, lsn);
 }
 
-/* The log is cut where nobody needs it; when it has grown long, what keeps it is written anew. */
+/* The log is cut in every turn, so as early as it may be. */
 static void truncate_log(struct raft_app *a)
 {
-    uint64_t flushed = engine_flushed_lsn(a->engine);
-    uint64_t retain = groups_retain_lsn(a->groups);
-    uint64_t low = flushed < retain ? flushed : retain;
-    if (low > a->truncated_lsn) {
-        a->truncated_lsn = low;
-        process_truncate(a->process, low);
-    }
-    uint64_t end = a->env->ops->log_end_lsn(a->env);
-    if (end - low < a->run->plan.log_rewrite_bytes || end < a->rewrite_next_lsn)
-        return;
-    a->rewrite_next_lsn = end + a->run->plan.segment_bytes;
-    engine_flush(a->engine, a->shard->lsn);
-    groups_rewrite(a->groups, end - a->run->plan.log_rewrite_bytes / 2);
+    uint64_t before_lsn = a->retention.cut_lsn;
+    bool any = retention_turn(&a->retention);
+    retention_cut(&a->retention);
+    if (a->retention.cut_lsn > before_lsn)
+        process_truncate(a->process, a->retention.cut_lsn);
+    if (any)
+        retention_rewrite(&a->retention, a->env->ops->log_end_lsn(a->env), 0);
 }
 
 static bool app_turn_end(struct process *p)
@@ -275,6 +275,7 @@ static bool app_turn_end(struct process *p)
     groups_turn(a->groups);
     bool more = shard_turn_end(a->shard);
     truncate_log(a);
+    process_compact_sometimes(p);
     struct group *g;
     struct groups_counters counters;
     groups_counters(a->groups, &counters);

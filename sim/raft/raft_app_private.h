@@ -3,6 +3,7 @@
 #pragma once
 
 #include "base/list.h"
+#include "cluster/driver/retention.h"
 #include "sim/raft/raft_app.h"
 #include "sim/raft/raft_run.h"
 #include "sim/world/kv_machine.h"
@@ -25,7 +26,8 @@ struct raft_app { /* of one life of a process */
     struct group_machine numbered; /* what the groups apply */
     bool recovered;
     struct list_head requests; /* struct app_request */
-    uint64_t truncated_lsn, rewrite_next_lsn, copied;
+    struct retention_shard retention;
+    uint64_t copied;
     struct raft_admin admin[RAFT_ADMIN_MAX];
     unsigned admin_count;
     struct raft_app_scan *scans[RAFT_PLAN_GROUPS_MAX];

@@ -11,6 +11,7 @@
 #include "sim/replica/replica_floor.h"
 #include "sim/replica/replica_rig.h"
 #include "sim/replica/replica_rot.h"
+#include "sim/world/workload.h"
 #include "store/tier.h"
 
 #define LENT_BYTES      65536
@@ -180,6 +181,7 @@ static void purge_row(struct replica_host *h, unsigned key, struct host_entry *e
     if (!tier_may_forget(&h->keep, &policy, buffer_slice(&row), buffer_slice(&value)))
         return;
     h->newest[key] = -1;
+    world_mark(h->rig->world, WORKLOAD_FORGOT);
     h->purged = e->stamp > h->purged ? e->stamp : h->purged;
 }
 

@@ -99,6 +99,9 @@ struct tier_model *process_tier_model(struct process *p);      /* sim/world/tier
 void process_tier_cached(struct process *p, unsigned percent); /* see tier_model_cached() */
 /* The tier's policy in this life; its sync_log is the process' own, whatever is passed. */
 void process_tier_policy(struct process *p, const struct tier_policy *policy);
+void process_compact(struct process *p); /* the tier forgets all that the policy allows */
+/* The same at random moments, about once a second, for an application that calls this often. */
+void process_compact_sometimes(struct process *p);
 /* Actor, clock_max (a reservation, moved on in time), node_id, log_id ... of this life. */
 const struct identity *process_identity(const struct process *p);
 enum identity_log process_log_past(const struct process *p); /* what this life's start found */
@@ -156,6 +159,7 @@ struct sim_clock *process_clock(struct process *p);
 struct process_copy;
 void process_fail_sync(struct process *p, bool fail);
 void process_disk_full(struct process *p, bool full);
+bool process_disk_is_full(const struct process *p);
 /* Syncs and background work wait for so long, and then go on as if nothing had been; with `writes`
  * its thread waits, too, from its next write on. A restart ends it; 0: over at once. */
 void process_disk_hangs(struct process *p, uint64_t for_us, bool writes);

@@ -7,10 +7,12 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "sim/world/process_private.h"
+#include "sim/world/workload.h"
 
 #define FULL_LEFT_BYTES 4096    /* a full disk still takes so much */
 #define PROBE_US        1000000 /* as DISK_WATCH_PROBE_MS: a probe begins, or the next one ends */
 #define HUNG_US         5000000 /* as DISK_WATCH_HUNG_MS: it has waited for so long */
+#define COMPACT_MEAN_US 1000000
 
 struct process_copy {
     struct sim_disk *disk, *home;
@@ -72,6 +74,28 @@ void process_tier_policy(struct process *p, const struct tier_policy *policy)
     tier_model_policy(p->tier, &ours);
 }
 
+void process_compact(struct process *p)
+{
+    uint64_t before = tier_model_rows(p->tier);
+    tier_model_compact(p->tier);
+    uint64_t rows = before - tier_model_rows(p->tier);
+    if (rows == 0)
+        return;
+    world_trace(p->options.world, p->options.id, "forgot", {"rows", rows});
+    world_mark(p->options.world, WORKLOAD_FORGOT);
+}
+
+void process_compact_sometimes(struct process *p)
+{
+    struct world *w = p->options.world;
+    if (p->dying || world_now_us(w) < p->compact_us)
+        return;
+    struct prng random =
+        world_prng(w, "compactions", (uint64_t)p->options.id << 32 | p->compactions++);
+    p->compact_us = world_now_us(w) + net_exponential(&random, COMPACT_MEAN_US);
+    process_compact(p);
+}
+
 uint64_t process_birth(const struct process *p)
 {
     return sim_disk_birth(p->home);
@@ -85,9 +109,15 @@ void process_fail_sync(struct process *p, bool fail)
 
 void process_disk_full(struct process *p, bool full)
 {
+    p->disk_full = full;
     tier_model_fail(p->tier, TIER_MODEL_FINISH, ST_NOSPACE, full ? UINT_MAX : 0);
     sim_disk_capacity(p->disk, full ? sim_disk_used(p->disk) + FULL_LEFT_BYTES : 0);
     sim_disk_capacity(p->home, full ? sim_disk_used(p->home) + FULL_LEFT_BYTES : 0);
+}
+
+bool process_disk_is_full(const struct process *p)
+{
+    return p->disk_full;
 }
 
 void process_disk_hangs(struct process *p, uint64_t for_us, bool writes)

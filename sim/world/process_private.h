@@ -34,7 +34,8 @@ struct process {
 
     struct sim_disk *disk, *home; /* of the log; of the identity */
     struct tier_model *tier;
-    struct tier_policy policy; /* the application's */
+    struct tier_policy policy;        /* the application's */
+    uint64_t compactions, compact_us; /* so far; the next one's time */
     struct identity identity;
 
     struct world_event turn_event, timer_event, tick_event, doom_event, stop_event, resume_event;
@@ -42,6 +43,7 @@ struct process {
     uint64_t slow_us, slow_until_us; /* turns come so late until then */
     uint64_t hung_until_us;          /* the disk answers nothing until then */
     bool writes_hang, waits;         /* turns that write do not end before that; one did */
+    bool disk_full;                  /* process_disk_full() */
     bool disk_hung;                  /* process_disk_hung() */
     uint64_t disk_waits_us;          /* so long it has answered nothing, while the process ran */
     unsigned stall_ppm;              /* of turns */

@@ -17,6 +17,7 @@ enum hole { HOLE_NONE, HOLE_UNSEEN, HOLE_MET, HOLE_MARKED };
 
 struct model_row {
     uint64_t refs;
+    uint64_t forgotten; /* the number of the compaction that forgot it; 0: none has */
     bool rotten;
     enum hole hole;
     size_t key_len, value_len;
@@ -41,7 +42,7 @@ struct tier_model {
         unsigned count;
     } fail[TIER_MODEL_OPS];
     unsigned cached_percent;
-    uint64_t bulks, open;
+    uint64_t bulks, open, compactions;
 };
 
 struct model_bulk { /* struct tier_bulk */
@@ -53,8 +54,9 @@ struct model_bulk { /* struct tier_bulk */
 struct model_iter { /* struct tier_iter */
     struct tier_model *m;
     struct version *version;
-    size_t first, end; /* the range in version->rows */
-    size_t next;       /* forward: the row to return; reverse: one above it */
+    size_t first, end;    /* the range in version->rows */
+    size_t next;          /* forward: the row to return; reverse: one above it */
+    uint64_t compactions; /* before it was opened */
     bool reverse;
 };
 
@@ -248,6 +250,7 @@ static int model_iter(struct tier *t, struct tier_snapshot *s, struct slice star
         it->m = m;
         it->version = s != NULL ? (struct version *)s : m->now;
         it->version->refs++;
+        it->compactions = m->compactions;
         it->reverse = flags & TIER_ITER_REVERSE;
         it->first = version_find(it->version, start);
         it->end = end.len > 0 ? version_find(it->version, end) : it->version->count;
@@ -261,17 +264,28 @@ static int model_iter(struct tier *t, struct tier_snapshot *s, struct slice star
     return st;
 }
 
+/* NULL at the end. */
+static struct model_row *iter_advance(struct model_iter *it)
+{
+    while (it->next != (it->reverse ? it->first : it->end)) {
+        struct model_row *row = it->version->rows[it->reverse ? --it->next : it->next++];
+        if (row->forgotten == 0 || row->forgotten > it->compactions)
+            return row;
+    }
+    return NULL;
+}
+
 static int model_iter_next(struct tier_iter *iter, struct slice *ret_row, struct slice *ret_value)
 {
     struct model_iter *it = (struct model_iter *)iter;
     pthread_mutex_lock(&it->m->lock);
     int st = failure(it->m, TIER_MODEL_ITER);
+    struct model_row *row = st == 0 ? iter_advance(it) : NULL;
     pthread_mutex_unlock(&it->m->lock);
     if (st != 0)
         return st;
-    if (it->reverse ? it->next == it->first : it->next == it->end)
+    if (row == NULL)
         return ST_NOTFOUND;
-    struct model_row *row = it->version->rows[it->reverse ? --it->next : it->next++];
     if (row->rotten || row->hole != HOLE_NONE)
         return unreadable(it->m, row);
     *ret_row = row_key(row);
@@ -721,10 +735,15 @@ void tier_model_compact(struct tier_model *m)
 {
     pthread_mutex_lock(&m->lock);
     struct version *kept = version_make(m->now->count);
-    for (size_t i = 0; i < m->now->count; i++)
-        if (!tier_may_forget(&m->base.keep, &m->policy, row_key(m->now->rows[i]),
-                             row_value(m->now->rows[i])))
-            version_push(kept, m->now->rows[i]);
+    m->compactions++;
+    for (size_t i = 0; i < m->now->count; i++) {
+        struct model_row *row = m->now->rows[i];
+        if (!row->rotten && row->hole == HOLE_NONE &&
+            tier_may_forget(&m->base.keep, &m->policy, row_key(row), row_value(row)))
+            row->forgotten = m->compactions;
+        else
+            version_push(kept, row);
+    }
     version_unref(m->now);
     m->now = kept;
     pthread_mutex_unlock(&m->lock);

@@ -41,7 +41,8 @@ void tier_model_restart(struct tier_model *m);
 void tier_model_fail(struct tier_model *m, enum tier_model_op op, int st, unsigned count);
 /* Of a hundred cached_only gets so many are answered, picked by the row (the rest: ST_AGAIN). */
 void tier_model_cached(struct tier_model *m, unsigned percent);
-/* Lets all rows go that the policy allows. */
+/* Lets all readable rows go that the policy allows. As with RocksDB's compaction filter, snapshots
+ * lose them too, and open iterators do not. */
 void tier_model_compact(struct tier_model *m);
 
 /* Rot: from now on reads of one row, picked by the seed, fail with ST_CORRUPT, until it is written

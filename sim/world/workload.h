@@ -15,6 +15,7 @@
 #include "sim/world/world.h"
 
 #define WORKLOAD_QUIET_US (UINT64_C(3) * 1000000) /* before the first fault */
+#define WORKLOAD_FORGOT   "compaction_forgot"     /* the mark of a compaction that discarded rows */
 
 struct workload_counts {
     uint64_t operations, elections, changes;
@@ -25,8 +26,9 @@ struct fault;
 struct workload {
     const char *name, *about;
     uint64_t operations_min, elections_min; /* per seed on average, asserted over many; 0: not */
-    const char *marks[3]; /* of world_mark(): their totals over many seeds must not be 0 */
-    uint64_t without;     /* bits of enum fault_kind: what never happens; drift: clocks run right */
+    const char *marks[3];   /* of world_mark(): their totals over many seeds must not be 0 */
+    const char *keeps_rows; /* why no seed reaches WORKLOAD_FORGOT; NULL: some must */
+    uint64_t without; /* bits of enum fault_kind: what never happens; drift: clocks run right */
     void (*alone)(struct world *w,
                   struct workload_counts *ret_counts); /* NULL: the rest is there */
     /* Builds network and processes, starts them, sets its own events; all drawn from world_prng().

@@ -27,7 +27,7 @@ struct arguments {
     const char *bug;
     uint64_t first, last; /* seeds */
     unsigned jobs, limit_s, twice_percent;
-    bool one, trace, shrink, stop_at_first, subset;
+    bool one, trace, shrink, stop_at_first, must_forget, subset;
     bool chosen[FAULTS_MAX];
 };
 
@@ -43,6 +43,7 @@ static const char USAGE[] =
     "  --check-determinism N    so many per cent of the seeds run twice (1)\n"
     "  --shrink                 failing seeds are run again with fewer faults\n"
     "  --stop-at-first          ends with the first failure\n"
+    "  --must-forget            fails if no seed forgot a row, however few the seeds are\n"
     "  --bug NAME               plants a bug (cmake --preset planted)\n"
     "  --list                   workloads, faults and bugs\n"
     "torc-sim --check-history FILE | -\n"
@@ -125,6 +126,7 @@ enum {
     ARG_TWICE,
     ARG_SHRINK,
     ARG_FIRST,
+    ARG_FORGET,
     ARG_BUG,
     ARG_LIST,
     ARG_HISTORY,
@@ -142,6 +144,7 @@ static const struct option options[] = {
     {"check-determinism", required_argument, NULL, ARG_TWICE},
     {"shrink", no_argument, NULL, ARG_SHRINK},
     {"stop-at-first", no_argument, NULL, ARG_FIRST},
+    {"must-forget", no_argument, NULL, ARG_FORGET},
     {"bug", required_argument, NULL, ARG_BUG},
     {"list", no_argument, NULL, ARG_LIST},
     {"check-history", required_argument, NULL, ARG_HISTORY},
@@ -236,6 +239,9 @@ static void take(struct arguments *a, int option, char *value)
     case ARG_FIRST:
         a->stop_at_first = true;
         break;
+    case ARG_FORGET:
+        a->must_forget = true;
+        break;
     case ARG_BUG:
         parse_bug(a, value);
         break;
@@ -269,6 +275,8 @@ static struct arguments parse(int argc, char **argv)
         usage("which seeds?");
     if (!a.one && (a.trace || a.subset))
         usage("--trace and --faults want one --seed");
+    if (a.one && a.must_forget)
+        usage("--must-forget wants --seeds");
     if (a.jobs == 0)
         usage("no jobs");
     return a;
@@ -341,6 +349,7 @@ static int run_many(const struct arguments *a)
 {
     struct workers *ws = workers_new(a->workload, a->jobs, a->limit_s);
     struct report report = report_make(a->workload);
+    report.must_forget = a->must_forget;
     uint64_t next = a->first, under_way = 0;
     bool stop = false;
     while (under_way > 0 || (next <= a->last && !stop)) {

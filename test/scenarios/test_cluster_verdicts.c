@@ -385,6 +385,7 @@ static void start_with_backlog(void)
     rig_start(&rig, 13);
     rig.sim.machine = &reading;
     rig.sim.log_keep_bytes = 10 << 20;
+    rig.sim.log_bytes_max = 2 * rig.sim.log_keep_bytes; /* a rewrite keeps half */
     for (unsigned i = 1; i <= 3; i++)
         node_start(&rig, i, 3, true);
     settle(&rig, 3, 20000);

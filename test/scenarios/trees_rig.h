@@ -46,28 +46,11 @@ static struct cluster_host *host(unsigned node)
 
 /* --- nodes --- */
 
-static bool policy_dropped(void *ctx, uint32_t keyspace)
-{
-    const struct cluster_host *h = ctx;
-    if (!cluster_view_clustered(h->shard->view))
-        return rig.sim.cluster[process_id(h->p)] == 0 && node_keyspace_gone(h->node, keyspace);
-    const struct cluster_state *s = h->shard->view->state;
-    return h->shard->retired_epoch == cluster_state_epoch(s) && cluster_state_dropped(s, keyspace);
-}
-
-static bool policy_purge_tombstones(void *ctx)
-{
-    return true;
-}
-
 static int app_start(struct process *p)
 {
     int st = cluster_app.start(p);
     struct cluster_host *h = process_user(p);
     h->settings->debug_tiny_nodes = true;
-    process_tier_policy(p, &(struct tier_policy){.ctx = h,
-                                                 .keyspace_dropped = policy_dropped,
-                                                 .purge_tombstones = policy_purge_tombstones});
     return st;
 }
 

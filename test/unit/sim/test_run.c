@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "base/planted.h"
+#include "sim/report.h"
 #include "sim/run.h"
 #include "sim/shrink.h"
 #include "sim/toy.h"
@@ -164,6 +165,34 @@ static void test_shrink(void **state)
     planted_bug = PLANTED_none;
 }
 
+/* Checks what the report says about forgotten rows; NULL: nothing. */
+static void expect_report(struct report *r, uint64_t failures, const char *line)
+{
+    char text[1024] = "";
+    FILE *to = fmemopen(text, sizeof(text), "w");
+    assert_int_equal(report_print(to, r), failures);
+    fclose(to);
+    assert_int_equal(strstr(text, line != NULL ? line : "no seed") != NULL, line != NULL);
+}
+
+static void test_some_seed_must_forget_a_row(void **state)
+{
+    struct workload workload = {.name = "store"};
+    struct report r = report_make(&workload);
+    r.seeds = REPORT_MARKS_SEEDS - 1;
+    expect_report(&r, 0, "no seed forgot a row: that fails from");
+    r.must_forget = true;
+    expect_report(&r, 1, "FAILED no seed forgot a row");
+    r.must_forget = false;
+    report_add(&r, &(struct run_result){0}, true);
+    expect_report(&r, 1, "FAILED no seed forgot a row");
+    workload.keeps_rows = "it has none";
+    expect_report(&r, 0, "no seed forgot a row: it has none");
+    workload.keeps_rows = NULL;
+    report_add(&r, &(struct run_result){.marks_count = 1, .marks = {{WORKLOAD_FORGOT, 1}}}, true);
+    expect_report(&r, 0, NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -173,6 +202,7 @@ int main(void)
         cmocka_unit_test(test_canary_always_fails),
         cmocka_unit_test(test_children),
         cmocka_unit_test(test_shrink),
+        cmocka_unit_test(test_some_seed_must_forget_a_row),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
