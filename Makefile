@@ -132,7 +132,7 @@ sim-bugs: ## planted bugs that the simulator must find (ARGS="--recorded")
 	tools/sim-bugs $(ARGS)
 
 .PHONY: simulate
-simulate: configure ## each planted bug, and 20 seeds of each workload (LONG=1: 200)
+simulate: configure ## each planted bug, and some seeds of each workload (LONG=1: ten times as many)
 	cmake --build $(BUILD) --target torc-sim torc-sim-planted
 	TORC_BUILD=$(BUILD) test/simulate
 
@@ -140,7 +140,8 @@ simulate: configure ## each planted bug, and 20 seeds of each workload (LONG=1: 
 soak: ## all unit tests under ASan; all tiers with LONG=1 (more rounds, longer faults), then with epoll; hours
 	$(prepare_tiers)
 	$(if $(SUITES),,$(MAKE) asan)
-	TORC_BUILD=$(BUILD) LONG=1 SUITE_SECONDS_MAX=10800 test/run $(SUITES); long=$$?; \
+	seed=$${SIM_FIRST_SEED:-$$(shuf -i 10000-2000000000 -n 1)}; echo "make $@: SIM_FIRST_SEED=$$seed"; \
+	SIM_FIRST_SEED=$$seed TORC_BUILD=$(BUILD) LONG=1 SUITE_SECONDS_MAX=10800 test/run $(SUITES); long=$$?; \
 	TORC_BUILD=$(BUILD) TORC_IO_BACKEND=epoll test/run $(SUITES) && exit $$long
 
 .PHONY: cluster-faults
