@@ -31,6 +31,7 @@ static uint64_t node_rows(uint32_t incarnation)
 static const char *flushed_database(uint64_t seed)
 {
     begin(seed);
+    process_tier_policy(rig.sim.p[1], NULL); /* a compaction would hide what the flush leaves */
     say("SET s text");
     expect(!process_identity(rig.sim.p[1])->upgraded, "a string upgrades the directory");
     fill("h", 20);
