@@ -35,6 +35,7 @@
     /* drills_purge.c */     \
     X(purge_cut_off)         \
     X(purge_catching_up)     \
+    X(purge_paused)          \
     X(purge_replayed)        \
     X(purge_under_backup)    \
     /* drills_strong.c */    \

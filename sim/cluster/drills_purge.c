@@ -10,6 +10,7 @@
 #define TTL_MS    3000
 #define FLUSH_MS  200
 #define NOTICE_MS 2000 /* covers clock skew, and the next update of the purge horizon */
+#define PAUSE_MS  35000
 #define RETIRE_MS 8000 /* shards have retired a flushed keyspace by then */
 
 static unsigned partition_of(const struct drill *d)
@@ -67,6 +68,14 @@ void drills_purge_cut_off(struct drill *d)
     expect_persisted(d, follower);
 }
 
+/* The isolated node gets messages again, but its own are still lost. */
+static void let_hear(struct drill *d, unsigned node)
+{
+    for (unsigned i = 1; i <= DRILL_NODES; i++)
+        if (i != node)
+            net_unblock(d->sim.net, i, node);
+}
+
 /* A follower misses a PERSIST. It hears its leaders again, but has not got the entry yet. */
 void drills_purge_catching_up(struct drill *d)
 {
@@ -75,9 +84,24 @@ void drills_purge_catching_up(struct drill *d)
     drill_isolate(d, follower);
     drill_expect(c, "PERSIST @key", "1");
     drill_wait(d, NOTICE_MS);
-    for (unsigned i = 1; i <= DRILL_NODES; i++)
-        if (i != follower)
-            net_unblock(d->sim.net, i, follower);
+    let_hear(d, follower);
+    expect_persisted(d, follower);
+}
+
+/* A follower that leads nothing misses a PERSIST during a pause. Afterwards it reads heartbeats
+ * from before that write. */
+void drills_purge_paused(struct drill *d)
+{
+    unsigned follower = follower_of(d);
+    drill_ask(drill_open(d, follower), "CLUSTER TRANSFER");
+    drill_wait(d, FLUSH_MS);
+    struct drill_client *c = store_expiring(d, follower);
+    process_pause(d->sim.p[follower], PAUSE_MS * UINT64_C(1000));
+    drill_wait(d, FLUSH_MS);
+    drill_isolate(d, follower);
+    drill_expect(c, "PERSIST @key", "1");
+    drill_wait(d, PAUSE_MS - NOTICE_MS);
+    let_hear(d, follower);
     expect_persisted(d, follower);
 }
 

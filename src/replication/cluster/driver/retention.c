@@ -7,6 +7,8 @@
 /* A command that is not flushed keeps expired rows on disk: it is flushed at this age. */
 #define UNFLUSHED_MS   3600000
 #define FLUSH_AGAIN_US 60000000 /* a replica that catches up applies old commands all the time */
+#define PAUSE_MS       30000    /* between two looks: the process or its machine was paused */
+#define DRAIN_US       10000000 /* then it has read what waited in its sockets */
 #define RELEASE_PART   8 /* of a segment: the log that is kept for followers on a full disk */
 
 static uint64_t lower(uint64_t a, uint64_t b)
@@ -76,7 +78,8 @@ void retention_truncate(struct retention *r, uint64_t mono_ms, const struct rete
  * what is under way. For a replica that has applied its whole log, that is now if it has a lease,
  * or when a leader last confirmed that it lacks nothing. To hear a leader is not enough: the
  * entries may still be to come. now_ms 0: no other clock has confirmed this one. */
-static uint64_t time_ms(const struct group *group, uint64_t now_ms, uint64_t mono_us)
+static uint64_t time_ms(const struct retention_shard *r, const struct group *group, uint64_t now_ms,
+                        uint64_t mono_us)
 {
     struct group_status status;
     group_status(group, &status);
@@ -87,9 +90,10 @@ static uint64_t time_ms(const struct group *group, uint64_t now_ms, uint64_t mon
         return applied_ms;
     if (raft->role == RAFT_LEADER || PLANTED(purge_trusts_heartbeat))
         return now_ms;
-    if (group_staleness(group, mono_us, &stale_us) != 0)
+    if (group_staleness(group, mono_us, &stale_us) != 0 || mono_us - stale_us < r->trust_us)
         return applied_ms;
-    return now_ms - lower(now_ms, stale_us / 1000);
+    uint64_t confirmed_ms = now_ms - lower(now_ms, stale_us / 1000);
+    return confirmed_ms > applied_ms ? confirmed_ms : applied_ms;
 }
 
 /* The time of the first command that a start would apply again, or a replica that gets a snapshot
@@ -119,13 +123,16 @@ bool retention_look(struct retention_shard *r, bool segment_lent)
     uint64_t now_ms = groups_now_ms(r->groups), horizon_ms = now_ms, oldest_ms = UINT64_MAX;
     /* Messages of this turn may have been heard after its begin. */
     uint64_t mono_us = r->shard->env->ops->now_mono_us(r->shard->env);
+    if (r->look_ms != 0 && now_ms > r->look_ms + PAUSE_MS && !PLANTED(purge_ignores_pause))
+        r->trust_us = mono_us + DRAIN_US;
+    r->look_ms = now_ms;
     bool known = groups_clock_known(r->groups);
     struct group *group;
     for (uint32_t at = 0; (group = groups_next(r->groups, &at)) != NULL;) {
         if (group_id(group) == r->shard->node->partitions)
             continue; /* the cluster log's rows do not expire */
         if (!PLANTED(purge_ignores_lag))
-            horizon_ms = lower(horizon_ms, time_ms(group, known ? now_ms : 0, mono_us));
+            horizon_ms = lower(horizon_ms, time_ms(r, group, known ? now_ms : 0, mono_us));
         oldest_ms = lower(oldest_ms, unflushed_ms(r, group));
     }
     flush_old(r, oldest_ms, now_ms);

@@ -31,6 +31,8 @@ struct retention_shard { /* the caller sets the fields up to cut_every_us, and z
     uint64_t cut_every_us; /* groups are asked so often what they need of the log */
     bool any;              /* groups_any() in this turn */
     uint64_t cut_us, look_us, flush_us, rewrite_next_lsn, released_lsn;
+    uint64_t look_ms;  /* the time of the last look */
+    uint64_t trust_us; /* after a pause: what was heard before this may have been sent long ago */
     uint64_t cut_lsn;  /* atomic: this shard needs nothing of the log below */
     uint64_t purge_ms; /* atomic: this shard's purge horizon */
 };
