@@ -196,7 +196,8 @@ static int check_history(const char *path)
         fprintf(stderr, "torc-sim: %s: %s\n", path, status_text(st));
         return EXIT_NO_INPUT;
     }
-    fwrite(report.data, 1, report.len, stdout);
+    if (report.len > 0)
+        fwrite(report.data, 1, report.len, stdout);
     printf("operations=%zu keys=%zu undecided_keys=%zu verdict=\"%s\"\n", count, result.keys,
            result.keys_unknown, verdicts[result.verdict]);
     return exits[result.verdict];
