@@ -138,10 +138,11 @@ static bool lists_keys(const struct command *cmd)
            cmd->does == DO_prefix || cmd->does == DO_range;
 }
 
-/* Whether KEYSPACE ALTER has an option that deletes, evicts or expires keys. */
+/* Whether KEYSPACE ALTER has an option that deletes, evicts or expires keys. DB counts
+ * because, like SWAPDB, it changes which keys clients find under a number. */
 static bool alters_all_keys(const struct slice *argv, int argc)
 {
-    static const char *const options[] = {"flush", "maxsize", "policy", "ttl"};
+    static const char *const options[] = {"flush", "maxsize", "policy", "ttl", "db"};
     for (int i = 3; i < argc; i++)
         for (size_t n = 0; n < ARRAY_SIZE(options); n++)
             if (slice_is_word(argv[i], options[n]))

@@ -256,7 +256,7 @@ static void rights_are_as_the_rules_say(void **state)
         {"+@all ~a:*", "keyspace alter x policy allkeys-lru", 'w'},
         {"+@all ~a:*", "keyspace alter x replicas 3 ttl 5", 'w'},
         {"+@all ~a:*", "keyspace alter x history 60", '+'},
-        {"+@all ~a:*", "keyspace alter x db 20", '+'},
+        {"+@all ~a:*", "keyspace alter x db none", 'w'},
         {"+@all %R~*", "keyspace alter x maxsize 1", 'w'},
         {"+@all ~*", "keyspace alter x maxsize 1", '+'},
         {"+@all ~*", "keyspace alter x partitions 1 flush", '+'},
