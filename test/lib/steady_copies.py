@@ -92,7 +92,9 @@ class Copier:
             server.start()
 
         with self.node.connect() as conn:
-            before = self._snapshots()
+            before, second = self._snapshots(), int(time.time())
+            # A snapshot replaces one of the same second. The server names it by a coarse clock, which is up to a tick behind.
+            wait_for("the next second", lambda: time.time() > second + 1.1)
             conn.must("BGSAVE")
             wait_for("the end of BGSAVE", lambda: b"rdb_bgsave_in_progress:0" in conn.must("INFO", "persistence"), self.cluster.step_s, LOOK_S)
         made = self._snapshots() - before
