@@ -146,6 +146,8 @@ static bool awaits_eviction(struct session *s)
 {
     struct node *node = s->front->node;
     uint64_t now_us = front_now_us(s->front), timeout_us = timing_command_us(node);
+    if (s->front->draining) /* a node that stops evicts nothing */
+        return false;
     /* An older time is left over from an earlier wait. */
     if (s->eviction_since_us == 0 || now_us - s->eviction_since_us > 2 * timeout_us) {
         s->eviction_since_us = now_us;
