@@ -257,10 +257,7 @@ static int take_directive(struct reading *r, const char *where, const struct lin
     if (!slice_is_word(words[0], "user"))
         return config_redis_line(&r->redis, r->s, where, words, (unsigned)count, ret_index,
                                  r->error);
-    struct buffer *users = &r->s->notes.users;
-    buffer_append(users, where, strlen(where) + 1);
-    buffer_append_slice(users, line->text);
-    buffer_append_u8(users, '\0');
+    config_redis_user(r->s, where, line->text);
     return 0;
 }
 
@@ -347,7 +344,7 @@ static bool is_plain(struct slice value)
            !config_looks_quoted(value) && !has_comment(value);
 }
 
-static void append_quoted(struct buffer *out, struct slice value)
+void config_append_quoted(struct buffer *out, struct slice value)
 {
     buffer_append_u8(out, '"');
     for (size_t i = 0; i < value.len; i++) {
@@ -373,7 +370,7 @@ static void append_setting(const struct settings *s, unsigned index, bool in_red
     if (!in_redis && is_plain(value))
         buffer_append_slice(out, value);
     else
-        append_quoted(out, value);
+        config_append_quoted(out, value);
     buffer_append_u8(out, '\n');
 }
 

@@ -1,9 +1,12 @@
 /* Settings from the command line. A flag has one dash or two, and its value after `=` or in the
- * next word. The names that other stores use for a flag work, too. */
+ * next word. The names that other stores use for a flag work, too.
+ *
+ * A flag that is valid as a Torc setting is one. Any other is read as a line of redis.conf. */
 #include <ctype.h>
 #include <stdio.h>
 
 #include "base/check.h"
+#include "base/glob.h"
 #include "base/status.h"
 #include "node/config_redis.h"
 
@@ -53,6 +56,42 @@ static struct flag flag_split(const char *text)
     snprintf(flag.where, sizeof(flag.where), "flag %.*s",
              len < CONFIG_NAME_BYTES_MAX ? (int)len : CONFIG_NAME_BYTES_MAX, text);
     return flag;
+}
+
+static int split_argument(const char *text, struct buffer *out, char error[CONFIG_ERROR_BYTES])
+{
+    if (strncmp(text, "--", 2) != 0 || text[strcspn(text, "= ")] != ' ') {
+        buffer_append(out, text, strlen(text) + 1);
+        return 0;
+    }
+    BUFFER_AUTO struct buffer room = {0}, list = {0};
+    int count = config_split_words(slice_str(text), &room, &list);
+    const struct slice *words = (const struct slice *)list.data;
+    bool valid = count > 0;
+    for (int i = 0; valid && i < count; i++) {
+        valid = memchr(words[i].data, '\0', words[i].len) == NULL;
+        buffer_append_slice(out, words[i]);
+        buffer_append_u8(out, '\0');
+    }
+    if (valid)
+        return 0;
+    const struct flag flag = flag_split(text);
+    config_error(error, "%s: bad quoting: give the value as an argument of its own", flag.where);
+    return ST_INVALID;
+}
+
+int config_flags_split(int argc, char **argv, struct buffer *room, struct buffer *list,
+                       char error[CONFIG_ERROR_BYTES])
+{
+    for (int i = 0; i < argc; i++)
+        if (split_argument(argv[i], room, error) < 0)
+            return ST_INVALID;
+    for (size_t at = 0; at < room->len;) {
+        char *word = (char *)room->data + at;
+        buffer_append(list, &word, sizeof(word));
+        at += strlen(word) + 1;
+    }
+    return 0;
 }
 
 static bool flag_is(const struct flag *flag, const char *name)
@@ -140,51 +179,87 @@ static bool value_is_optional(int index)
     return config_rows[index].kind == KIND_BOOL || index == CONFIG_INDEX_virtual_nodes;
 }
 
-/* Whether to treat the flag as a Redis directive without effect. After a Redis-format file that
- * applies to all such directives, as in Debian's `redis.conf --supervised systemd`. Without such a
- * file, `--appendonly no` and `--save ""` are Torc settings. */
-static bool is_idle(const struct settings *s, const struct arguments *a, const struct flag *flag)
+/* --- flags of Redis --- */
+
+struct redis_flags {
+    struct config_redis lines;
+    bool saves;       /* the last --save asks for snapshots */
+    bool may_persist; /* nothing but `--appendonly no` has switched persistence off */
+};
+
+/* Whether a further value follows. A misplaced settings file is none, so that it gets an error. */
+static bool has_more(const struct arguments *a)
 {
-    if (s->notes.redis_dump != NULL)
-        return config_redis_is_idle(flag->name);
-    const char *value = flag->value != NULL   ? flag->value
-                        : a->at + 1 < a->argc ? a->argv[a->at + 1]
-                                              : "";
-    return config_redis_is_refused(flag->name) ||
-           (flag_is(flag, "save") && isdigit((unsigned char)value[0]));
+    const char *next = a->at + 1 < a->argc ? a->argv[a->at + 1] : NULL;
+    return next != NULL && !is_flag(next) && !config_is_subcommand(next) &&
+           !glob_match(slice_str("*.conf"), slice_str(next), false);
 }
 
-static int parse_idle(struct settings *s, struct arguments *a, const struct flag *flag,
+static void add_word(struct buffer *words, struct slice word)
+{
+    buffer_append(words, &word, sizeof(word));
+}
+
+/* Applies the flag, its value and all further values as a line of redis.conf. */
+static int parse_line(struct redis_flags *redis, struct settings *s, struct arguments *a,
+                      const struct flag *flag, char error[CONFIG_ERROR_BYTES])
+{
+    BUFFER_AUTO struct buffer words = {0};
+    struct slice value = slice_str(flag->value);
+    int index = config_find(flag->name);
+    add_word(&words, flag->name);
+    add_word(&words, config_redis_takes_words(index) ? slice_word(&value) : value);
+    while (config_redis_takes_words(index) && value.len > 0)
+        add_word(&words, slice_word(&value));
+    while (has_more(a))
+        add_word(&words, slice_str(take_value(a, true)));
+    return config_redis_line(&redis->lines, s, flag->where, (const struct slice *)words.data,
+                             (unsigned)(words.len / sizeof(value)), &index, error);
+}
+
+static int parse_user(struct settings *s, struct arguments *a, const struct flag *flag,
                       char error[CONFIG_ERROR_BYTES])
 {
-    const char *first = flag->value != NULL ? flag->value : take_value(a, true);
-    while (take_value(a, true) != NULL)
-        continue;
-    return config_redis_idle(s, flag->where, flag->name, slice_str(first != NULL ? first : ""),
-                             error);
-}
-
-static int parse_rename(struct settings *s, struct arguments *a, const struct flag *flag,
-                        char error[CONFIG_ERROR_BYTES])
-{
-    const char *from = flag->value != NULL ? flag->value : take_value(a, true);
-    const char *to = take_value(a, true);
-    if (from == NULL || to == NULL)
-        return config_redis_rename(s, flag->where, NULL, 0, FROM_FLAG, error);
-    const struct slice names[] = {slice_str(from), slice_str(to)};
-    return config_redis_rename(s, flag->where, names, ARRAY_SIZE(names), FROM_FLAG, error);
-}
-
-static int parse_setting(struct settings *s, struct arguments *a, struct flag *flag,
-                         char error[CONFIG_ERROR_BYTES])
-{
-    if (is_idle(s, a, flag))
-        return parse_idle(s, a, flag, error);
-    int index = flag_setting(flag);
-    if (index < 0) {
-        config_error_unknown(error, flag->where, flag->name);
+    BUFFER_AUTO struct buffer line = {0};
+    const char *word = flag->value != NULL ? flag->value : take_value(a, false);
+    if (word == NULL) {
+        config_error(error, "%s: needs a name and ACL rules", flag->where);
         return ST_INVALID;
     }
+    buffer_append_str(&line, "user");
+    for (; word != NULL; word = take_value(a, false)) {
+        buffer_append_u8(&line, ' ');
+        config_append_quoted(&line, slice_str(word));
+    }
+    config_redis_user(s, flag->where, buffer_slice(&line));
+    return 0;
+}
+
+/* With `--save 300 1 --appendonly no` Redis keeps its data, so Torc does too. A cache is the
+ * exception: with persistence it would stop evicting, and fill the disk. */
+static void apply_save(const struct redis_flags *redis, struct settings *s)
+{
+    if (!redis->saves || s->persistence)
+        return;
+    if (!redis->may_persist) {
+        config_warn(s,
+                    "flag --save is ignored: persistence is no, so nothing is kept over a restart");
+    } else if (s->maxmemory_policy != POLICY_NOEVICTION) {
+        config_warn(s, "flag --save is ignored: with --appendonly no and an evicting "
+                       "maxmemory-policy, nothing is kept over a restart. To keep the cache, "
+                       "remove --appendonly no, and give its keyspace a MAXSIZE");
+    } else {
+        s->persistence = true;
+        config_warn(s, "flag --appendonly no is ignored: --save asks to keep the data, so Torc "
+                       "logs every write. To keep nothing, use --no-persistence");
+    }
+}
+
+/* --- settings --- */
+
+static int parse_setting(struct redis_flags *redis, struct settings *s, struct arguments *a,
+                         struct flag *flag, int index, char error[CONFIG_ERROR_BYTES])
+{
     bool optional = value_is_optional(index);
     bool before_subcommand = a->at + 1 < a->argc && config_is_subcommand(a->argv[a->at + 1]);
     if (flag->value == NULL && !(optional && before_subcommand))
@@ -196,7 +271,37 @@ static int parse_setting(struct settings *s, struct arguments *a, struct flag *f
         return ST_INVALID;
     }
     a->after_secret = config_secret((unsigned)index);
-    return flag_set(s, flag, index, error);
+    bool is_list = config_redis_takes_words(config_find(flag->name));
+    if (is_list && (has_more(a) || strstr(flag->value, "::*") != NULL))
+        return parse_line(redis, s, a, flag, error);
+    int st = flag_set(s, flag, index, error);
+    if (st == 0 || port_of(index) >= 0 || config_redis_is_idle(flag->name))
+        return st;
+    char unused[CONFIG_ERROR_BYTES];
+    return parse_line(redis, s, a, flag, unused); /* Redis may allow the value */
+}
+
+static int parse_flag(struct redis_flags *redis, struct settings *s, struct arguments *a,
+                      struct flag *flag, char error[CONFIG_ERROR_BYTES])
+{
+    int index = flag_setting(flag);
+    /* After a redis.conf, --appendonly and --io-threads are ignored as they are in that file. */
+    bool idle = config_redis_is_idle(flag->name) &&
+                (index < 0 || index == CONFIG_INDEX_save || s->notes.redis_dump != NULL);
+    if (index >= 0 && !idle) {
+        int st = parse_setting(redis, s, a, flag, index, error);
+        if (index == CONFIG_INDEX_persistence &&
+            (s->persistence || !glob_match(slice_str("*appendonly"), flag->name, true)))
+            redis->may_persist = s->persistence;
+        return st;
+    }
+    if (flag->value == NULL)
+        flag->value = take_value(a, index == CONFIG_INDEX_save);
+    if (flag->value == NULL)
+        flag->value = "";
+    if (index == CONFIG_INDEX_save) /* without a shell, "" arrives with its quotes */
+        redis->saves = flag->value[strspn(flag->value, "\"' ")] != '\0';
+    return parse_line(redis, s, a, flag, error);
 }
 
 static bool parse_request(const struct flag *flag, struct config_request *request)
@@ -259,6 +364,8 @@ static bool scan_flag(struct arguments *a, struct flag *ret_flag)
     int index = flag_setting(ret_flag);
     if (ret_flag->value == NULL && index >= 0)
         take_value(a, value_is_optional(index));
+    while (flag_is(ret_flag, "user") && take_value(a, false) != NULL) /* a rule may be -config */
+        continue;
     return true;
 }
 
@@ -322,6 +429,7 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
 {
     int st = 0;
     struct flag role = {0};
+    struct redis_flags redis = {.lines.of_flags = true, .may_persist = s->persistence};
     for (struct arguments a = {argv, argc, 1, false}; st == 0 && a.at < argc; a.at++) {
         if (!is_flag(argv[a.at])) {
             st = parse_word(s, &a, error);
@@ -334,11 +442,14 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
         else if (flag_is(&flag, "role"))
             role = (struct flag){.name = flag.name,
                                  .value = flag.value != NULL ? flag.value : take_value(&a, false)};
-        else if (flag_is(&flag, "rename-command"))
-            st = parse_rename(s, &a, &flag, error);
+        else if (flag_is(&flag, "user"))
+            st = parse_user(s, &a, &flag, error);
         else if (!parse_request(&flag, request))
-            st = parse_setting(s, &a, &flag, error);
+            st = parse_flag(&redis, s, &a, &flag, error);
     }
+    apply_save(&redis, s);
+    if (st == 0)
+        st = config_redis_end_tls(&redis.lines, s, error);
     request->backup = role.value != NULL && strcmp(role.value, "backup") == 0;
     return st == 0 && role.name.len > 0 ? check_role(s, role.value, error) : st;
 }

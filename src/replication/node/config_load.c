@@ -152,14 +152,16 @@ static void sync_for_etcd(struct settings *s)
 /* `tls-auth-clients yes` is Redis' default, and means nothing there without TLS. */
 static void relax_unused_tls(struct settings *s)
 {
-    if (s->notes.redis_dump == NULL || s->tls != TLS_OFF || s->tls_cert_file[0] != '\0' ||
+    bool as_redis =
+        s->notes.redis_dump != NULL || s->source[CONFIG_INDEX_tls_auth_clients] == FROM_FLAG;
+    if (!as_redis || s->tls != TLS_OFF || s->tls_cert_file[0] != '\0' ||
         s->tls_ca_cert_file[0] != '\0' || s->tls_auth_clients == TLS_AUTH_NO)
         return;
     s->tls_auth_clients = TLS_AUTH_NO;
     config_warn(s, "tls-auth-clients is ignored: TLS is off");
 }
 
-/* Only quorum keyspaces have these numbers. server_founding() checks that the node bootstraps. */
+/* Only quorum keyspaces have these numbers. They take effect only if the node bootstraps. */
 static void infer_mode(struct settings *s)
 {
     if (s->source[CONFIG_INDEX_mode] == FROM_DEFAULT && s->join[0] != '\0' &&
@@ -172,6 +174,11 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
 {
     struct config_request request = {0};
     const char *path = environment_path(environment);
+    BUFFER_AUTO struct buffer room = {0}, list = {0};
+    if (config_flags_split(argc, argv, &room, &list, error) < 0)
+        return ST_INVALID;
+    argv = (char **)list.data;
+    argc = (int)(list.len / sizeof(*argv));
     if (argc > 1 && config_is_subcommand(argv[1])) { /* a port or a file may follow */
         argc--;
         argv++;

@@ -144,7 +144,7 @@ bool config_redis_is_idle(struct slice name)
     return idle_find(name) != NULL;
 }
 
-bool config_redis_is_refused(struct slice name)
+static bool is_refused(struct slice name)
 {
     const struct idle_row *row = idle_find(name);
     return row != NULL && row->verdict >= NEEDS_JOIN;
@@ -192,6 +192,18 @@ int config_redis_idle(struct settings *s, const char *where, struct slice name, 
 
 /* --- directives with an effect --- */
 
+static enum config_source source_of(const struct config_redis *r)
+{
+    return r->of_flags ? FROM_FLAG : FROM_FILE;
+}
+
+void config_redis_user(struct settings *s, const char *where, struct slice line)
+{
+    buffer_append(&s->notes.users, where, strlen(where) + 1);
+    buffer_append_slice(&s->notes.users, line);
+    buffer_append_u8(&s->notes.users, '\0');
+}
+
 char *config_redis_path(const struct config_redis *r, struct slice path)
 {
     struct buffer out = {0};
@@ -208,7 +220,7 @@ static bool is_path(unsigned index)
     return glob_match(slice_str("*-file"), slice_str(config_name(index)), false);
 }
 
-static bool takes_words(int index)
+bool config_redis_takes_words(int index)
 {
     return index == CONFIG_INDEX_address || index == CONFIG_INDEX_peer_address ||
            index == CONFIG_INDEX_http_address || index == CONFIG_INDEX_join ||
@@ -230,7 +242,7 @@ static int set_words(struct config_redis *r, struct settings *s, const char *whe
         buffer_append_str(&value, i > 0 ? " " : "");
         buffer_append(&value, words[i].data, words[i].len - any_ipv6);
     }
-    int st = config_set_at(s, where, index, buffer_slice(&value), FROM_FILE, error);
+    int st = config_set_at(s, where, index, buffer_slice(&value), source_of(r), error);
     if (st < 0)
         return st;
     r->starts_at_dir[index] = is_path(index);
@@ -251,16 +263,16 @@ static int set_tls_port(struct config_redis *r, const char *where, struct slice 
     return ST_INVALID;
 }
 
-static int set_peer_tls(struct settings *s, const char *where, struct slice value,
-                        char error[CONFIG_ERROR_BYTES])
+static int set_peer_tls(const struct config_redis *r, struct settings *s, const char *where,
+                        struct slice value, char error[CONFIG_ERROR_BYTES])
 {
     if (slice_is_word(value, "no")) /* tls-replication and tls-cluster: either may turn it on */
         return 0;
-    return config_set_at(s, where, CONFIG_INDEX_peer_tls, value, FROM_FILE, error);
+    return config_set_at(s, where, CONFIG_INDEX_peer_tls, value, source_of(r), error);
 }
 
-int config_redis_rename(struct settings *s, const char *where, const struct slice *names,
-                        unsigned count, enum config_source source, char error[CONFIG_ERROR_BYTES])
+static int rename_command(struct settings *s, const char *where, const struct slice *names,
+                          unsigned count, enum config_source source, char error[CONFIG_ERROR_BYTES])
 {
     BUFFER_AUTO struct buffer list = {0};
     if (count != 2 || names[0].len == 0) {
@@ -318,25 +330,25 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
     *ret_index = -1;
     if (slice_is_word(name, "dbfilename"))
         copy_word(r->dump, value);
-    if (config_redis_is_refused(name) && glob_match(slice_str("tls-*"), name, true)) {
+    if (is_refused(name) && glob_match(slice_str("tls-*"), name, true)) {
         if (config_redis_idle(s, where, name, value, r->tls_error) < 0)
-            config_warn(s, "%s: %s is ignored: the file leaves TLS off", where,
-                        idle_find(name)->name);
+            config_warn(s, "%s: %s is ignored: %s", where, idle_find(name)->name,
+                        r->of_flags ? "TLS is off" : "the file leaves TLS off");
         return 0;
     }
     if (config_redis_is_idle(name))
         return config_redis_idle(s, where, name, value, error);
     if (slice_is_word(name, "rename-command"))
-        return config_redis_rename(s, where, words + 1, count - 1, FROM_FILE, error);
+        return rename_command(s, where, words + 1, count - 1, source_of(r), error);
     if (slice_is_word(name, "tls-port"))
         return set_tls_port(r, where, value, error);
     if (slice_is_word(name, "tls-replication") || slice_is_word(name, "tls-cluster"))
-        return set_peer_tls(s, where, value, error);
+        return set_peer_tls(r, s, where, value, error);
     if (index < 0) {
         config_error_unknown(error, where, name);
         return ST_INVALID;
     }
-    if (count > 2 && !takes_words(index)) {
+    if (count > 2 && !config_redis_takes_words(index)) {
         config_error(error,
                      "%s: '%.*s' takes one value. Quote a value that has spaces, and give a "
                      "comment its own line",
@@ -357,7 +369,7 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
     if (index == CONFIG_INDEX_script_time_max && number_parse_i64(value, &number) == 0 &&
         (number <= 0 || number > config_rows[index].max)) {
         s->script_time_max = config_rows[index].max;
-        s->source[index] = FROM_FILE;
+        s->source[index] = source_of(r);
         config_warn(s, "%s: %.*s: Torc ends a script after %d ms at most, and uses that limit",
                     where, (int)name.len, (const char *)name.data, (int)s->script_time_max);
         return 0;
@@ -368,7 +380,8 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
         config_warn(s, "%s: %.*s: Torc uses '%.*s', the nearest value that it supports", where,
                     (int)name.len, (const char *)name.data, (int)nearest.len,
                     nearest.len > 0 ? (const char *)nearest.data : "");
-        return config_set_at(s, where, (unsigned)index, buffer_slice(&nearest), FROM_FILE, error);
+        return config_set_at(s, where, (unsigned)index, buffer_slice(&nearest), source_of(r),
+                             error);
     }
     char named[CONFIG_ERROR_BYTES]; /* so that errors also show the name used in the file */
     if (!slice_is_word(name, config_name((unsigned)index))) {
@@ -380,23 +393,21 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
 
 /* --- after the last line --- */
 
-static void set_default(struct settings *s, unsigned index, const char *value)
+static void set_default(const struct config_redis *r, struct settings *s, unsigned index,
+                        const char *value)
 {
     char error[CONFIG_ERROR_BYTES];
     if (s->source[index] == FROM_DEFAULT)
-        CHECK(config_set(s, index, slice_str(value), FROM_FILE, error) == 0);
+        CHECK(config_set(s, index, slice_str(value), source_of(r), error) == 0);
 }
 
 /* Redis has a port for TLS and one for plain clients. Torc has one port for both. */
-static int end_ports(const struct config_redis *r, struct settings *s, const char *path,
-                     char error[CONFIG_ERROR_BYTES])
+int config_redis_end_tls(const struct config_redis *r, struct settings *s,
+                         char error[CONFIG_ERROR_BYTES])
 {
-    set_default(s, CONFIG_INDEX_port, REDIS_PORT);
-    if (r->tls_port == 0 && r->no_plain_port && s->port == 0) {
-        config_error(error,
-                     "%.400s: with port 0 Redis serves only its Unix socket, and Torc has none: "
-                     "choose a port",
-                     path);
+    if (r->tls_error[0] != '\0' &&
+        (r->tls_port != 0 || s->tls != TLS_OFF || s->peer_tls != TLS_OFF)) {
+        config_error(error, "%s", r->tls_error);
         return ST_INVALID;
     }
     if (r->tls_port == 0)
@@ -408,8 +419,10 @@ static int end_ports(const struct config_redis *r, struct settings *s, const cha
                      r->tls_where, (int)r->tls_port);
         return ST_INVALID;
     }
-    set_default(s, CONFIG_INDEX_tls, s->port == 0 ? "required" : "optional");
-    set_default(s, CONFIG_INDEX_tls_auth_clients, "yes");
+    if (r->of_flags && s->tls == TLS_OFF) /* the flag overrides a file's `tls = off` */
+        s->source[CONFIG_INDEX_tls] = FROM_DEFAULT;
+    set_default(r, s, CONFIG_INDEX_tls, s->port == 0 ? "required" : "optional");
+    set_default(r, s, CONFIG_INDEX_tls_auth_clients, "yes");
     s->port = r->tls_port;
     return 0;
 }
@@ -422,15 +435,18 @@ int config_redis_end(struct config_redis *r, struct settings *s, const char *pat
         if (!r->starts_at_dir[i])
             continue;
         MEM_AUTO char *whole = config_redis_path(r, slice_make(value, config_format(s, i, value)));
-        if (config_set_at(s, path, i, slice_str(whole), FROM_FILE, error) < 0)
+        if (config_set_at(s, path, i, slice_str(whole), source_of(r), error) < 0)
             return ST_INVALID;
-    }
-    if (r->tls_error[0] != '\0' &&
-        (r->tls_port != 0 || s->tls != TLS_OFF || s->peer_tls != TLS_OFF)) {
-        config_error(error, "%s", r->tls_error);
-        return ST_INVALID;
     }
     free(s->notes.redis_dump);
     s->notes.redis_dump = config_redis_path(r, slice_str(r->dump[0] ? r->dump : REDIS_DUMP));
-    return end_ports(r, s, path, error);
+    set_default(r, s, CONFIG_INDEX_port, REDIS_PORT);
+    if (r->tls_port == 0 && r->no_plain_port && s->port == 0) {
+        config_error(error,
+                     "%.400s: with port 0 Redis serves only its Unix socket, and Torc has none: "
+                     "choose a port",
+                     path);
+        return ST_INVALID;
+    }
+    return config_redis_end_tls(r, s, error);
 }

@@ -14,8 +14,9 @@
 
 #include "node/config_row.h"
 
-/* State collected from a file and its includes. Starts zeroed. */
+/* State collected from a file and its includes, or from flags. Starts zeroed. */
 struct config_redis {
+    bool of_flags;
     char dir[CONFIG_VALUE_BYTES_MAX], dump[CONFIG_VALUE_BYTES_MAX];
     bool starts_at_dir[CONFIG_COUNT];
     int64_t tls_port;
@@ -28,19 +29,21 @@ struct config_redis {
 int config_redis_line(struct config_redis *r, struct settings *s, const char *where,
                       const struct slice *words, unsigned count, int *ret_index,
                       char error[CONFIG_ERROR_BYTES]);
-/* Handles the arguments of `rename-command`: adds the command to disabled-commands. */
-int config_redis_rename(struct settings *s, const char *where, const struct slice *names,
-                        unsigned count, enum config_source source, char error[CONFIG_ERROR_BYTES]);
 /* Resolves relative paths and the ports. Call after the last line. */
 int config_redis_end(struct config_redis *r, struct settings *s, const char *path,
                      char error[CONFIG_ERROR_BYTES]);
+/* Applies tls-port, and refuses what TLS can't do. For flags, in place of config_redis_end(). */
+int config_redis_end_tls(const struct config_redis *r, struct settings *s,
+                         char error[CONFIG_ERROR_BYTES]);
+/* Whether the setting's value may be several words. */
+bool config_redis_takes_words(int index);
+/* Keeps a line `user ...` in the settings' notes. */
+void config_redis_user(struct settings *s, const char *where, struct slice line);
 /* Resolves `path` against the `dir` seen so far, as Redis would. The caller frees the result. */
 char *config_redis_path(const struct config_redis *r, struct slice path);
 
 /* Whether the directive is idle: in a Redis-format file it never changes a setting. */
 bool config_redis_is_idle(struct slice name);
-/* Whether the directive is idle, and ignoring it would be harmful. */
-bool config_redis_is_refused(struct slice name);
 /* Ignores or refuses an idle directive. `value` is its first argument, or empty. */
 int config_redis_idle(struct settings *s, const char *where, struct slice name, struct slice value,
                       char error[CONFIG_ERROR_BYTES]);

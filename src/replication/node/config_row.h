@@ -54,9 +54,15 @@ bool config_looks_quoted(struct slice value);
 /* Reads `path`, unless it is "", and then `includes`, up to a NULL, as if they ended that file. */
 int config_file_read(struct settings *s, const char *path, const char *const *includes,
                      config_read_fn *read, char error[CONFIG_ERROR_BYTES]);
+void config_append_quoted(struct buffer *out, struct slice value);
 
 /* --- config_flags.c --- */
 
+/* Splits each argument that holds a flag and its values, "--save 60 1", as a line of redis.conf.
+ * Appends a char * for each resulting argument to `list`, pointing into `room`. Both start empty.
+ */
+int config_flags_split(int argc, char **argv, struct buffer *room, struct buffer *list,
+                       char error[CONFIG_ERROR_BYTES]);
 /* The setting that other stores call so, or -1. */
 int config_find_spelled(struct slice name);
 /* Whether `word` is `server`, which other stores take among their flags. It has no effect. */

@@ -93,7 +93,8 @@ struct peers_options {
 /* All but self, addresses, shards and handlers. */
 struct peers_options peers_options_default(void);
 /* The same, with what the settings say. The secret may come out of a file, and then stands in
- * `secret`; wipe it when the peers are started. ST_SETTING: what is wrong stands in error. */
+ * `secret`; wipe it when the peers are started. On ST_SETTING, or ST_IO for a file that
+ * can't be read, `error` has the reason. */
 int peers_options_from(const struct settings *s, struct buffer *secret,
                        struct peers_options *ret_options, char error[PEERS_ERROR_BYTES]);
 

@@ -65,7 +65,7 @@ int peers_options_from(const struct settings *s, struct buffer *secret,
         if (read_secret(s->cluster_secret_file, secret) < 0) {
             snprintf(error, PEERS_ERROR_BYTES, "can't read cluster-secret-file %s: %m",
                      s->cluster_secret_file);
-            return ST_SETTING;
+            return ST_IO; /* its volume may be mounted later */
         }
         if (secret->len < CONFIG_CLUSTER_SECRET_BYTES_MIN) {
             snprintf(error, PEERS_ERROR_BYTES,

@@ -236,6 +236,13 @@ static void found_alone(struct cluster *c)
     promise(c, &self);
 }
 
+/* Its settings ask for keyspaces that only a bootstrap with `expect` makes. */
+static bool may_only_join(const struct cluster *c)
+{
+    return c->options.join && c->options.expect == 0 && !c->has_data &&
+           (c->founding.mode == RING_QUORUM || c->founding.replicas != 0);
+}
+
 /* --- parting --- */
 
 static void part(struct cluster *c)
@@ -279,7 +286,7 @@ void cluster_birth_asked(struct cluster *c, enum cluster_inbox_kind kind)
             part(c);
         break;
     case CLUSTER_INBOX_FOUND:
-        c->found_asked = alone && (c->options.expect <= 1 || c->has_data);
+        c->found_asked = alone && (c->options.expect <= 1 || c->has_data) && !may_only_join(c);
         c->found_wanted |= c->found_asked;
         break;
     case CLUSTER_INBOX_FOUND_END:
@@ -364,6 +371,9 @@ static void decide(struct cluster *c)
     else if (c->has_data && l.data)
         obstacle(c, "another node has data of its own, too: one of them needs an empty data "
                     "directory to join");
+    else if (may_only_join(c) && !l.data && l.lowest_host == UINT64_MAX)
+        obstacle(c, "no cluster exists yet, and replicas, read-quorum and write-quorum need expect "
+                    "to bootstrap one: give all nodes the same --expect");
     else if (c->has_data || (!l.data && founder == c->options.self))
         found_alone(c);
 }

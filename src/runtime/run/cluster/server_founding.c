@@ -1,6 +1,7 @@
 /* Checks the bootstrap settings: mode, replicas, read-quorum, write-quorum, election-timeout,
  * expect. A node that can't bootstrap as configured does not start. An existing member starts
- * regardless, so they can stay in its configuration. It logs the values in effect. */
+ * regardless, so they can stay in its configuration. So does an empty node that joins with a
+ * copy of a member's numbers. Both log the values in effect, if these differ. */
 #include <stdio.h>
 
 #include "base/logger.h"
@@ -13,11 +14,19 @@ static bool told(const struct settings *s, unsigned setting)
     return s->source[setting] != FROM_DEFAULT;
 }
 
+/* The node has bootstrap settings, but will only compare them with the cluster that it joins. */
+static bool only_joins(const struct server *server)
+{
+    const struct settings *s = server->settings;
+    return s->join[0] != '\0' && server->peer_list.expect == 0 && !s->found_anew &&
+           (s->mode == MODE_QUORUM ? !told(s, CONFIG_INDEX_mode) : s->replicas > 0);
+}
+
 int server_founding(const struct server *server, bool promised, struct cluster_founding *ret,
                     char error[CONFIG_ERROR_BYTES])
 {
     const struct settings *s = server->settings;
-    bool asks = s->mode == MODE_QUORUM || s->replicas > 0;
+    bool asks = (s->mode == MODE_QUORUM || s->replicas > 0) && !only_joins(server);
     bool inferred = s->mode == MODE_QUORUM && !told(s, CONFIG_INDEX_mode);
     if (s->expect > CLUSTER_VOTERS_MAX) {
         snprintf(error, CONFIG_ERROR_BYTES,
@@ -38,7 +47,7 @@ int server_founding(const struct server *server, bool promised, struct cluster_f
                  s->mode == MODE_QUORUM ? "mode quorum" : "replicas");
         return ST_SETTING;
     }
-    if (inferred && datadir_cluster(&server->dir) == 0)
+    if (asks && inferred && datadir_cluster(&server->dir) == 0)
         log_event(LOG_NOTICE, "mode_chosen",
                   "mode=quorum text=read-quorum or write-quorum is set, so databases 0 to 15 "
                   "become quorum keyspaces, which have no leaders. For strong ones, bootstrap "
@@ -62,6 +71,13 @@ int server_founding_data(const struct server *server, bool has_data, char error[
                  "new one with --db-path, or leave out --role and --primary to serve this data",
                  server->dir.path);
         return ST_EXISTS;
+    }
+    if (has_data && only_joins(server) && datadir_cluster(&server->dir) == 0) {
+        snprintf(error, CONFIG_ERROR_BYTES,
+                 "replicas, read-quorum and write-quorum are for empty nodes, and data directory "
+                 "%s has keys of a standalone node: start it without these settings",
+                 server->dir.path);
+        return ST_SETTING;
     }
     if (!has_data || server->settings->mode != MODE_QUORUM)
         return 0;

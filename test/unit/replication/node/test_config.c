@@ -421,7 +421,7 @@ static void test_secret_is_not_repeated(void **state)
     assert_int_equal(load(s, text, NULL, NULL, NULL, NULL), ST_INVALID);
     assert_null(strstr(error, "SSS"));
     static char *const flags[][3] = {{"--passwrd=SSS"},        {"--password", "a", "SSS"},
-                                     {"--cluster-secret=SSS"}, {"--password SSS"},
+                                     {"--cluster-secret=SSS"}, {"--passwrd SSS"},
                                      {"password=SSS"},         {"--port", "1 --password SSS"}};
     for (size_t i = 0; i < ARRAY_SIZE(flags); i++) {
         assert_int_equal(load(s, NULL, NULL, flags[i][0], flags[i][1], flags[i][2]), ST_INVALID);

@@ -151,7 +151,7 @@ static void test_what_would_harm_is_refused_without_a_password(void **state)
     assert_null(load("port = 1", "--replicaof", "h"));
     assert_non_null(strstr(error, "follows no other server"));
     assert_null(load("port 1", "--config", "redis.conf"));
-    assert_null(load("port = 1", "--daemonize", "yes"));
+    assert_null(load("daemonize = yes", NULL, NULL));
     assert_non_null(strstr(error, "is a directive of Redis"));
 }
 

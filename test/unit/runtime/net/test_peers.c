@@ -582,7 +582,7 @@ static void test_settings(void **state)
     unlink(path);
     assert_int_equal(set(s, "cluster-secret", ""), 0);
     assert_int_equal(set(s, "cluster-secret-file", path), 0);
-    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_SETTING);
+    assert_int_equal(peers_options_from(s, &secret, &o, error), ST_IO);
     assert_non_null(strstr(error, "No such file"));
     settings_unref(s);
 }

@@ -1,0 +1,147 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "node/config.h"
+
+#define TLS "--tls-cert-file|c|--tls-ca-cert-file|ca|"
+
+static char error[CONFIG_ERROR_BYTES];
+
+/* A file's text is its path. */
+static int read_file(const char *path, size_t max_bytes, char **ret_text, size_t *ret_len)
+{
+    *ret_text = mem_strdup(path);
+    *ret_len = strlen(path);
+    return 0;
+}
+
+/* `|` separates the arguments. Returns NULL if they are refused. */
+static struct settings *load(const char *line)
+{
+    MEM_AUTO char *text = mem_strdup(line);
+    char *argv[16] = {"torcd"};
+    int argc = 1;
+    for (char *rest = text; rest != NULL;)
+        argv[argc++] = strsep(&rest, "|");
+    struct settings *s = settings_new();
+    struct config_request request;
+    if (config_load(s, argc, argv, NULL, read_file, &request, error) == 0)
+        return s;
+    settings_unref(s);
+    return NULL;
+}
+
+static bool has(const struct buffer *notes, const char *text)
+{
+    return notes->len > 0 && memmem(notes->data, notes->len, text, strlen(text)) != NULL;
+}
+
+/* `note` is part of a warning, an ignored name or a user's line; NULL: there is no warning. */
+static void expect(const char *line, const char *name, const char *value, const char *note)
+{
+    char found[CONFIG_VALUE_BYTES_MAX];
+    struct settings *s = load(line);
+    if (s == NULL) {
+        fail_msg("%s: %s", line, error);
+        return;
+    }
+    config_format(s, (unsigned)config_find(slice_str(name)), found);
+    if (strcmp(found, value) != 0)
+        fail_msg("%s: %s is '%s'", line, name, found);
+    const struct config_notes *n = &s->notes;
+    if (note == NULL ? n->warnings.len > 0
+                     : !has(&n->warnings, note) && !has(&n->ignored, note) && !has(&n->users, note))
+        fail_msg("%s: wrong notes", line);
+    settings_unref(s);
+}
+
+static void test_save_keeps_persistence_on(void **state)
+{
+    static const char kept[] = "--appendonly no is ignored", lost[] = "--save is ignored";
+    expect("--save|300|1|--appendonly|no", "persistence", "yes", kept);
+    expect("--appendonly=no|--save|300 1", "persistence", "yes", kept);
+    expect("--save||--save 300 1|--appendonly no", "persistence", "yes", kept);
+    expect("--save|1|1|--maxmemory-policy|allkeys-lru", "persistence", "yes", NULL);
+    expect("--save|", "persistence", "yes", NULL);
+    expect("--appendonly|no", "persistence", "no", NULL);
+    expect("--save|1|1|--save||--appendonly|no", "persistence", "no", NULL);
+    expect("--save|--appendonly|no", "persistence", "no", NULL);
+    expect("--save|\"\"|--appendonly|no", "persistence", "no", NULL);
+    expect("--save ''|--appendonly no", "persistence", "no", NULL);
+    expect("--no-persistence|--save|1|1|--appendonly|no", "persistence", "no", lost);
+    expect("--appendonly|no|--save|1|1|--persistence|no", "persistence", "no", lost);
+    expect("-c|persistence = no|--save|1|1|--appendonly|no", "persistence", "no", lost);
+    expect("--save|1|1|--appendonly|no|--maxmemory-policy|volatile-ttl", "persistence", "no", lost);
+}
+
+static void test_directives_are_flags(void **state)
+{
+    expect("--maxmemory-samples|5|-port|1", "port", "1", "maxmemory-samples");
+    expect("--oom-score-adj-values|0|-200|800|--masterauth|-x", "port", "7400", "masterauth");
+    expect("--unixsocket|/s", "port", "7400", "no Unix socket");
+    expect("--databases|1", "databases", "16", "databases");
+    expect("--databases|32", "databases", "16", "KEYSPACE CREATE");
+    expect("--maxmemory 1kb", "maxmemory", "1024", NULL);
+    expect("--requirepass 'a =b'", "password", "a =b", NULL);
+    expect("--bind|*|-::*", "address", "* -::", NULL);
+    expect("--bind|* -::*", "address", "* -::", NULL);
+    expect("--client-output-buffer-limit|pubsub|1|1|1|--port|1", "port", "1", NULL);
+    expect("--replica-announce-ip|h", "advertise-host", "h", NULL);
+    expect("--lua-time-limit|0", "script-time-max", "60000", "at most");
+    expect("--maxmemory-policy|allkeys-lrm", "maxmemory-policy", "allkeys-lru", "nearest");
+    expect("--user|a|>x y|-config|--port|1", "port", "1", "user \"a\" \">x y\" \"-config\"");
+    expect("--tls-auth-clients|yes|--tls-ca-cert-dir|d", "tls", "off", "TLS is off");
+    expect(TLS "--tls-port|1|--port|0", "port", "1", NULL);
+    expect(TLS "--tls-port|1|--port|0", "tls-auth-clients", "yes", NULL);
+    expect(TLS "-c|tls = off|--tls-port|1|--port|0", "tls", "required", NULL);
+    expect(TLS "--tls-replication|yes", "peer-tls", "required", NULL);
+}
+
+static void test_settings_keep_their_meaning(void **state)
+{
+    expect("--io-threads|4", "io-threads", "4", NULL);
+    expect("--port|0", "port", "0", NULL);
+    expect("--dir|/d|--logfile|l", "log-file", "l", NULL);
+    expect("--password=a 'b", "password", "a 'b", NULL);
+    expect("--bind|h:1|server", "address", "h", NULL);
+}
+
+static void test_refusals(void **state)
+{
+    static const char *const rows[][2] = {
+        {"--requirpass SSS", "did you mean"},
+        {"--requirepass 'SSS", "bad quoting"},
+        {"--requirepass \"a\\x00SSS\"", "bad quoting"},
+        {"--requirepass a SSS", "Quote a password"},
+        {"--appendonly|maybe", "bad value"},
+        {"--databases|0", "bad value"},
+        {"--address|h:70000", "bad value"},
+        {"--daemonize|no|redis.conf", "expected a flag"},
+        {"--replicaof h 1", "follows no other server"},
+        {"--rename-command|KEYS", "two words"},
+        {"--user", "needs a name"},
+        {TLS "--tls-port|1", "one port"},
+        {TLS "--tls-key-file-pass|SSS|--tls|required", "openssl pkey"},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+        if (load(rows[i][0]) != NULL || strstr(error, rows[i][1]) == NULL ||
+            strstr(error, "SSS") != NULL)
+            fail_msg("%s: %s", rows[i][0], error);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_save_keeps_persistence_on),
+        cmocka_unit_test(test_directives_are_flags),
+        cmocka_unit_test(test_settings_keep_their_meaning),
+        cmocka_unit_test(test_refusals),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
