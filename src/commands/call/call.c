@@ -10,7 +10,9 @@
 #include "call/key_lists.h"
 #include "call/place.h"
 #include "call/refusal.h"
+#include "group/group.h"
 #include "node/config.h"
+#include "node/hits.h"
 #include "store/cold_keys.h"
 #include "types/tree_rows.h"
 
@@ -146,6 +148,16 @@ static inline void gate_read(struct call *c, const struct key *key)
         c->gate = gate;
 }
 
+/* All replicas apply an entry, but only the one that proposed it counts its reads. */
+static inline __attribute__((always_inline)) void count_read(struct call *c, const struct key *key,
+                                                             bool placed, bool found)
+{
+    if (unlikely(c->notices != NULL) && !found)
+        call_event(c, EVENT_KEYMISS, key);
+    if (!placed || c->place->apply == NULL || group_applies_own(c->place->apply))
+        hits_count(c->node, c->shard->id, c->db, found);
+}
+
 static inline __attribute__((always_inline)) int read_counted(struct call *c, const struct key *key,
                                                               struct record *ret_record)
 {
@@ -160,14 +172,15 @@ static inline __attribute__((always_inline)) int read_counted(struct call *c, co
         unlikely(head_due_ms(ret_record->value) != 0) &&
         head_has_expired(ret_record->value, c->now_ms))
         st = ST_NOTFOUND; /* the key goes with its last field, before the upkeep deletes it */
-    if (c->command->flags & CMD_READONLY) {
-        if (unlikely(c->notices != NULL) && st != 0)
-            call_event(c, EVENT_KEYMISS, key);
-        struct shard_metrics *m = metrics_of(c);
-        if (!(placed && c->place->apply != NULL))
-            metrics_add(st == 0 ? &m->keyspace_hits : &m->keyspace_misses, 1);
-    }
+    if (c->command->flags & CMD_READONLY)
+        count_read(c, key, placed, st == 0);
     return st;
+}
+
+void call_source_read(struct call *c, const struct key *key, bool found)
+{
+    if (!(c->command->flags & CMD_READONLY))
+        count_read(c, key, c->place != NULL, found);
 }
 
 int call_read(struct call *c, const struct key *key, struct record *ret_record)
@@ -197,9 +210,7 @@ struct call_counts call_counts(const struct call *c)
 
 void call_counts_undo(const struct call *c, struct call_counts before)
 {
-    struct shard_metrics *m = metrics_of(c);
-    metrics_sub(&m->keyspace_hits, m->keyspace_hits - before.hits);
-    metrics_sub(&m->keyspace_misses, m->keyspace_misses - before.misses);
+    hits_undo(c->node, c->shard->id, (struct hits){before.hits, before.misses});
 }
 
 int call_look(struct call *c, const struct key *key, struct record *ret_record)

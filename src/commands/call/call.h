@@ -202,13 +202,9 @@ static inline void call_event(struct call *c, enum event event, const struct key
         notices_event(c->notices, event, key);
 }
 
-/* A key that the command only reads was absent. call_read() tells that only of read-only commands.
- */
-static inline void call_missed(struct call *c, const struct key *key)
-{
-    if (!(c->command->flags & CMD_READONLY))
-        call_event(c, EVENT_KEYMISS, key);
-}
+/* Counts a hit or a miss, and tells of a miss, for a key that a write reads as its source.
+ * Does nothing in read-only commands, where call_read() does that. */
+void call_source_read(struct call *c, const struct key *key, bool found);
 
 /* The life of a key that is written without one of its own: the keyspace's TTL. 0: for good. */
 uint64_t call_expiry_slow(const struct call *c);

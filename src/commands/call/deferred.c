@@ -6,6 +6,7 @@
 #include "base/planted.h"
 #include "call/host.h"
 #include "node/config.h"
+#include "node/hits.h"
 
 #define BUCKETS        512
 #define ROWS_MAX       1024 /* heads and drafts, changed or not */
@@ -164,7 +165,7 @@ struct deferred_key *deferred_read(struct call *c, const struct key *key)
         return NULL;
     c->gate = c->shard->turn;
     if (c->command->flags & CMD_READONLY)
-        metrics_add(&c->node->metrics[c->shard->id].keyspace_hits, 1);
+        hits_count(c->node, c->shard->id, c->db, true);
     return k;
 }
 

@@ -254,8 +254,7 @@ void cmd_bitop(struct call *c)
         bool found;
         if (!read_bytes(c, i, &r, &found))
             return;
-        if (!found)
-            call_event(c, EVENT_KEYMISS, call_key(c, i));
+        call_source_read(c, call_key(c, i), found);
         if (r.value.len > len)
             len = r.value.len;
     }
@@ -462,8 +461,8 @@ static void bitfield_generic(struct call *c, bool read_only)
     if (edit.count > 0 && !call_has_room(c, call_string_room(c, &s, &edit)))
         return;
     reply_array(c, count);
-    if (write_end == 0 && !s.found && !read_only)
-        call_event(c, EVENT_KEYMISS, s.key);
+    if (write_end == 0)
+        call_source_read(c, s.key, s.found);
     bool changed = len > s.len; /* as Redis: the rest counts if it differs */
     for (size_t i = 0; i < count; i++)
         changed |= run_step(c, &steps[i]);

@@ -137,8 +137,7 @@ static bool open_sources(struct call *c, struct combination *all)
         if ((st != 0 && st != ST_NOTFOUND) ||
             !call_open(c, key, type == TYPE_SET ? TYPE_SET : all->type, &all->sources[i].key))
             return false;
-        if (!all->sources[i].key.found)
-            call_missed(c, key);
+        call_source_read(c, key, all->sources[i].key.found);
         all->sources[i].weight = 1;
         all->order[i] = &all->sources[i];
     }

@@ -175,8 +175,7 @@ void cmd_copy(struct call *c)
     bool done = st == 0 && (target_st < 0 || replace);
     if (done && !put_copy(c, &source, &to, false))
         return;
-    if (st < 0)
-        call_event(c, EVENT_KEYMISS, call_key(c, 1));
+    call_source_read(c, call_key(c, 1), st == 0);
     if (done)
         tell_put(c, &to, target_st == 0, EVENT_COPY_TO);
     reply_int(c, done);

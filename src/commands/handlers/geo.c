@@ -417,8 +417,7 @@ static void search(struct call *c, enum form form)
     const struct key *key = call_key(c, s.target_arg + 1);
     if (!call_open(c, key, TYPE_ZSET, &s.source))
         return;
-    if (!s.source.found)
-        call_missed(c, key);
+    call_source_read(c, key, s.source.found);
     if (!parse_search(c, &s))
         return;
     if (s.source.found)

@@ -39,8 +39,7 @@ static bool merge_keys(struct call *c, struct hyperloglog *h)
         int st = read_value(c, i, &record);
         if (call_ends(st) || (st == 0 && !merge(c, h, record.value)))
             return false;
-        if (st == ST_NOTFOUND)
-            call_missed(c, call_key(c, i));
+        call_source_read(c, call_key(c, i), st == 0);
         bytes += st == 0 ? record.value.len : 0;
         if (bytes > (uint64_t)MERGED_MEBIBYTES_MAX << 20) {
             call_refuse(

@@ -172,8 +172,8 @@ static bool look_up(struct call *c, struct sort *s, const struct pattern *p, str
     if (p->field.len > 0 && call_type(c, &key, &type) == 0 && type == TYPE_HASH)
         return read_field(c, &key, p->field, &s->value);
     int st = call_read(c, &key, &record);
-    if (st == ST_NOTFOUND)
-        call_missed(c, &key);
+    if (!call_ends(st))
+        call_source_read(c, &key, st == 0);
     if (st != 0 || p->field.len > 0 || record_typed(&record))
         return false;
     buffer_append_slice(&s->value, record.value);
@@ -187,8 +187,7 @@ static bool open_source(struct call *c, struct sort *s)
     if (call_ends(call_type(c, key, &type)) ||
         !call_open(c, key, type == TYPE_SET || type == TYPE_ZSET ? type : TYPE_LIST, &s->source))
         return false;
-    if (!s->source.found)
-        call_missed(c, key);
+    call_source_read(c, key, s->source.found);
     /* The order of a set is arbitrary, so neither a stored list nor a script may depend on it. */
     if (s->unsorted && type == TYPE_SET && (s->target_arg != 0 || c->in_script)) {
         s->unsorted = false;

@@ -53,8 +53,7 @@ bool stream_open_as_read(struct call *c, int key, struct open_key *ret_stream)
 {
     if (!call_open(c, call_key(c, key), TYPE_STREAM, ret_stream))
         return false;
-    if (!ret_stream->found)
-        call_event(c, EVENT_KEYMISS, ret_stream->key);
+    call_source_read(c, ret_stream->key, ret_stream->found);
     return true;
 }
 

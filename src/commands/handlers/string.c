@@ -151,8 +151,8 @@ static void set_generic(struct call *c, const struct set_options *o, int value_a
         if (call_ends(st))
             return;
         bool found = st == 0;
-        if (o->flags & SET_GET && !found)
-            call_event(c, EVENT_KEYMISS, key);
+        if (o->flags & SET_GET)
+            call_source_read(c, key, found);
         if (o->flags & SET_GET)
             found ? reply_bulk(c, old.value) : reply_null(c);
         if ((o->flags & SET_NX && found) || (o->flags & SET_XX && !found) ||
@@ -211,8 +211,7 @@ void cmd_getset(struct call *c)
     int st = call_read_string(c, call_key(c, 1), &old);
     if (call_ends(st))
         return;
-    if (st < 0)
-        call_event(c, EVENT_KEYMISS, call_key(c, 1));
+    call_source_read(c, call_key(c, 1), st == 0);
     st < 0 ? reply_null(c) : reply_bulk(c, old.value);
     call_put(c, call_key(c, 1), call_arg(c, 2), call_expiry(c), EVENT_SET);
 }
@@ -223,8 +222,8 @@ void cmd_getdel(struct call *c)
     int st = call_read_string(c, call_key(c, 1), &old);
     if (call_ends(st))
         return;
+    call_source_read(c, call_key(c, 1), st == 0);
     if (st < 0) {
-        call_event(c, EVENT_KEYMISS, call_key(c, 1));
         reply_null(c);
         return;
     }
@@ -254,8 +253,8 @@ void cmd_getex(struct call *c)
     if (call_ends(st))
         return;
     const struct key *key = call_key(c, 1);
+    call_source_read(c, key, st == 0);
     if (st < 0) {
-        call_event(c, EVENT_KEYMISS, key);
         reply_null(c);
         return;
     }

@@ -203,8 +203,7 @@ void cmd_zrangestore(struct call *c)
     if (!open_range(c, 2, &range, &source, &ranks) ||
         !call_open_anew(c, call_key(c, 1), TYPE_ZSET, &target))
         return;
-    if (!source.found)
-        call_event(c, EVENT_KEYMISS, source.key);
+    call_source_read(c, source.key, source.found);
     collection_walk(&source.collection, ranks.first, ranks.count, false, &walk);
     struct collection_load load = {.to = &target.collection};
     while (collection_next(&walk, &element))

@@ -6,6 +6,7 @@
 #include "base/status.h"
 #include "node/busy.h"
 #include "node/flush_events.h"
+#include "node/hits.h"
 #include "node/recovery_notes.h"
 #include "node/refused.h"
 #include "node/sizes.h"
@@ -28,6 +29,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
     node->sizes = sizes_create();
     node->leader_hints = mem_zalloc(node->places * sizeof(*node->leader_hints));
     node->parts = mem_zalloc(node->places * sizeof(*node->parts));
+    node->hits = mem_zalloc(node->shards * sizeof(*node->hits));
     node->busy = busy_create();
     node->durable = options->durable;
     node->upgraded = options->upgraded;
@@ -68,6 +70,7 @@ void node_free(struct node *node)
     sizes_free(node->sizes);
     free(node->leader_hints);
     free(node->parts);
+    free(node->hits);
     busy_free(node->busy);
     free(node);
 }

@@ -314,6 +314,7 @@ struct node {
     /* Told of each record of a partition that keeps its deletes, flushed or not. */
     void (*quorums_replay)(struct groups *groups, const struct record_op *op);
     struct shard_metrics metrics[NODE_SHARDS_MAX];
+    struct shard_hits *hits;   /* node/hits.h; one for each shard */
     uint64_t replayed;         /* records of the log, so far */
     struct buffer libraries;   /* as a standalone node: node_libraries.h */
     uint64_t libraries_epoch;  /* atomic: cluster_libraries_note() */

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "node/hits.h"
 #include "node/node_private.h"
 
 uint32_t node_incarnation_of(const struct node *node, uint32_t keyspace)
@@ -209,12 +210,16 @@ void node_keyspaces_drop_old(struct node *node, const struct node_keyspaces *bef
     }
 }
 
-/* A keyspace's count of refusals ends with its limit. */
-static void refusals_drop_old(struct node *node, const struct node_keyspaces *before)
+/* A keyspace's counters end with it, and that of refusals also with its limit. */
+static void counters_drop_old(struct node *node, const struct node_keyspaces *before)
 {
-    for (unsigned db = 0; db < NODE_SPACES; db++)
-        if (node->keyspaces.limit[db].bytes == 0 || node->keyspaces.born[db] != before->born[db])
+    for (unsigned db = 0; db < NODE_SPACES; db++) {
+        bool replaced = node->keyspaces.born[db] != before->born[db];
+        if (replaced)
+            hits_reset(node, db);
+        if (replaced || node->keyspaces.limit[db].bytes == 0)
             __atomic_store_n(&node->size_refusals[db], 0, __ATOMIC_RELAXED);
+    }
 }
 
 static void keyspaces_change(struct node *node, struct shard *s, struct node_keyspaces *k)
@@ -228,7 +233,7 @@ static void keyspaces_change(struct node *node, struct shard *s, struct node_key
         shard_upgrade_directory(s);
     shard_log_meta(s, buffer_slice(&encoded));
     node_keyspaces_drop_old(node, &before);
-    refusals_drop_old(node, &before);
+    counters_drop_old(node, &before);
     /* Later reads show the change, so their replies must wait until it is committed. */
     for (unsigned partition = 0; partition < node->partitions; partition++) {
         struct shard *owner = node->shard[node_shard_index(node, (uint16_t)partition)];
@@ -370,5 +375,5 @@ void node_keyspaces_follow(struct node *node, const struct node_keyspaces *to)
     }
     node_keyspaces_install(&node->keyspaces, &k);
     histories_drop_old(node, &before, to->next_id);
-    refusals_drop_old(node, &before);
+    counters_drop_old(node, &before);
 }

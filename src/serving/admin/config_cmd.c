@@ -7,12 +7,14 @@
 
 #include "acl/users.h"
 #include "admin/cluster_change.h"
+#include "admin/keyspace_limit.h"
 #include "base/glob.h"
 #include "base/mem.h"
 #include "call/handlers.h"
 #include "command/admin.h"
 #include "command/front_state.h"
 #include "command/pending.h"
+#include "node/hits.h"
 
 /* --- GET --- */
 
@@ -84,6 +86,8 @@ void cmd_config_get(struct call *c)
             snprintf(value, sizeof(value), "%" PRIu64, large_command_bytes_max(c->node));
             text = slice_str(value);
         }
+        if (i == CONFIG_INDEX_maxmemory_policy && keyspace_limit_policy(c) != NULL)
+            text = slice_str(keyspace_limit_policy(c));
         if (found.name[i].data != NULL) {
             reply_bulk(c, found.name[i]);
             reply_bulk(c, text);
@@ -114,6 +118,24 @@ static int blamed(struct call *c, int arg, const char *error)
     return arg;
 }
 
+/* In a keyspace with a limit, maxmemory-policy takes only the value that it shows. */
+static int set_value(const struct call *c, struct settings *s, unsigned setting, struct slice value,
+                     char error[CONFIG_ERROR_BYTES])
+{
+    const char *policy = keyspace_limit_policy(c);
+    if (setting != CONFIG_INDEX_maxmemory_policy || policy == NULL)
+        return config_set(s, setting, value, FROM_COMMAND, error);
+    if (slice_is_word(value, policy))
+        return 0;
+    char number[4];
+    const char *name = node_space_name(c->node, c->db, number);
+    snprintf(
+        error, CONFIG_ERROR_BYTES,
+        "keyspace %s has a MAXSIZE with POLICY %s. To change that: KEYSPACE ALTER %s POLICY policy",
+        name, policy, name);
+    return ST_INVALID;
+}
+
 /* Puts the pairs into *s. false: the error was replied. */
 static bool set_pairs(struct call *c, struct settings *s)
 {
@@ -138,7 +160,7 @@ static bool set_pairs(struct call *c, struct settings *s)
     }
     for (int i = 2; i < c->argc; i += 2) {
         unsigned setting = (unsigned)config_find(call_arg(c, i));
-        if (config_set(s, setting, call_arg(c, i + 1), FROM_COMMAND, error) < 0) {
+        if (set_value(c, s, setting, call_arg(c, i + 1), error) < 0) {
             reply_set_error(c, i, error);
             return false;
         }
@@ -312,6 +334,8 @@ void cmd_config_resetstat(struct call *c)
         timing_stats_reset(f);
         f->errors = (struct error_counts){0};
     }
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        hits_reset(c->node, db);
     reply_ok(c);
 }
 

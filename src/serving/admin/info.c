@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "admin/figures.h"
+#include "admin/keyspace_limit.h"
 #include "base/build.h"
 #include "base/map.h"
 #include "base/mem.h"
@@ -142,7 +143,8 @@ static void info_memory(struct call *c, struct buffer *out, const struct figures
     char policy[CONFIG_VALUE_BYTES_MAX];
     config_format(call_settings(c), CONFIG_INDEX_maxmemory_policy, policy);
     line_size(out, "maxmemory", (uint64_t)call_settings(c)->maxmemory);
-    line_text(out, "maxmemory_policy", policy);
+    const char *selected = keyspace_limit_policy(c);
+    line_text(out, "maxmemory_policy", selected != NULL ? selected : policy);
     line(out, "request_memory_used", budget_used(&c->node->large.budget));
     line(out, "request_memory_limit", budget_limit(&c->node->large.budget));
     buffer_printf(out, "mem_fragmentation_ratio:%.2f\r\n",

@@ -7,6 +7,7 @@
 #include "cluster/status/cluster_reshard_report.h"
 #include "command/admin.h"
 #include "command/pending.h"
+#include "node/hits.h"
 #include "node/sizes.h"
 
 struct info {
@@ -180,10 +181,24 @@ static void reply_size(struct call *c, unsigned db)
     reply_field_int(c, "refused_writes", (int64_t)metrics_read(&c->node->size_refusals[db]));
 }
 
+static void reply_hits(struct call *c, unsigned db)
+{
+    struct hits sum = {0};
+    for (unsigned i = 0; i < c->node->shards; i++)
+        hits_add(c->node, i, db, &sum);
+    reply_field_int(c, "hits", (int64_t)sum.hits);
+    reply_field_int(c, "misses", (int64_t)sum.misses);
+    reply_text(c, "hit_percent");
+    if (sum.hits + sum.misses > 0)
+        reply_int(c, (int64_t)(100 * sum.hits / (sum.hits + sum.misses)));
+    else
+        reply_null(c);
+}
+
 static void reply_info(struct call *c, const struct info *info, uint64_t keys)
 {
     bool quorum = info->numbers.replicas != 0;
-    reply_map(c, (quorum ? 11 : 8) + (info->limit.bytes != 0 ? 4 : 0) + optional_fields(info) +
+    reply_map(c, (quorum ? 14 : 11) + (info->limit.bytes != 0 ? 4 : 0) + optional_fields(info) +
                      spreading_fields(info->spreading));
     reply_field(c, "name", info->name);
     reply_field_int(c, "id", (int64_t)info->id);
@@ -197,13 +212,14 @@ static void reply_info(struct call *c, const struct info *info, uint64_t keys)
     if (info->limit.bytes != 0)
         reply_size(c, info->db);
     reply_spreading(c, info->spreading);
-    if (!quorum)
-        return;
-    char promise[CLUSTER_PROMISE_BYTES];
-    cluster_numbers_promise(&info->numbers, promise);
-    reply_field_int(c, "read", info->numbers.read);
-    reply_field_int(c, "write", info->numbers.write);
-    reply_field(c, "promise", promise);
+    if (quorum) {
+        char promise[CLUSTER_PROMISE_BYTES];
+        cluster_numbers_promise(&info->numbers, promise);
+        reply_field_int(c, "read", info->numbers.read);
+        reply_field_int(c, "write", info->numbers.write);
+        reply_field(c, "promise", promise);
+    }
+    reply_hits(c, info->db);
 }
 
 static void info_alone(struct call *c, uint64_t keys)

@@ -32,6 +32,13 @@ bool keyspace_limit_fits(struct call *c, struct size_limit limit, bool history)
     return false;
 }
 
+const char *keyspace_limit_policy(const struct call *c)
+{
+    if (node_loading(c->node) || c->node->keyspaces.limit[c->db].bytes == 0)
+        return NULL;
+    return size_policy_name(c->node->keyspaces.limit[c->db].policy);
+}
+
 /* --- waiting for the size --- */
 
 struct count { /* the call's state */

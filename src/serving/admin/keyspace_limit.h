@@ -12,3 +12,6 @@ bool keyspace_limit_fits(struct call *c, struct size_limit limit, bool history);
  * not, it has replied, or the command runs again once the keyspace is counted. */
 bool keyspace_limit_confirmed(struct call *c, unsigned db, const struct keyspace_options *o,
                               struct size_limit old);
+/* The POLICY of the selected keyspace, which clients see as maxmemory-policy. NULL if it has no
+ * limit, or the node is loading. */
+const char *keyspace_limit_policy(const struct call *c);

@@ -21,6 +21,8 @@ static bool says_nothing(const struct session *s, struct slice command, struct s
     BUFFER_AUTO struct buffer expected = {0};
     struct txn_overlay o;
     struct record record;
+    const struct call here = {.node = s->shard->node, .shard = s->shard};
+    const struct call_counts counts = call_counts(&here);
     bool same = txn_overlay_open(&o, r->front, r->machine, &r->spaces, command);
     for (unsigned i = 0; i < txn_overlay_count(&o); i++)
         txn_overlay_know(&o, txn_overlay_row(&o, i), &(struct record){.flags = RECORD_TOMBSTONE});
@@ -30,6 +32,7 @@ static bool says_nothing(const struct session *s, struct slice command, struct s
         same &= !txn_overlay_written(&o, txn_overlay_row(&o, i), &record) ||
                 (record.flags & RECORD_TOMBSTONE);
     txn_overlay_free(&o);
+    call_counts_undo(&here, counts);
     return same;
 }
 

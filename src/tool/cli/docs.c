@@ -8,7 +8,7 @@
 #include "base/utf8.h"
 #include "client/quote.h"
 
-#define TEXT_BYTES_MAX  400
+#define TEXT_BYTES_MAX  4096
 #define PARTS_MAX       64
 #define ARGUMENTS_DEPTH 8
 

@@ -335,10 +335,12 @@ void eval_run(struct call *c)
     struct overlay_rows rows;
     overlay_clear(e->overlay);
     overlay_rows_init(&rows, c, e->overlay, NULL, &e->scratch);
+    const struct call_counts counts = call_counts(c);
     int st = run_script(c, e, kind_of(c->command), &rows);
     if (monitor_is_on(c->front) && !rows.missed)
         monitor_send(c->front, monitor_calls_end(&e->monitored, c));
     if (rows.missed) {
+        call_counts_undo(c, counts);
         overlay_rows_again(&rows);
     } else if (st != ST_DENIED && (st != 0 || has_room(c, &rows))) {
         if (st == 0) {

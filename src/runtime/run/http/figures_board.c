@@ -77,6 +77,7 @@ static void add_sizes(const struct front *front, struct server_figures *f)
         if (trees && id < ROW_KEYSPACE_IDS)
             f->keyspaces[db].bytes += engine_keyspace_tree_bytes(s->engine, id);
         f->keyspaces[db].history_bytes += history_upkeep_bytes(front, db);
+        hits_add(s->node, s->id, db, &f->keyspaces[db].reads);
     }
 }
 

@@ -9,6 +9,7 @@
 #include "admin/figures.h"
 #include "base/histogram.h"
 #include "command/stats/errors.h"
+#include "node/hits.h"
 #include "run/cluster/group_figures.h"
 
 struct server;
@@ -26,6 +27,7 @@ struct figures_keyspace {
     struct size_limit limit;
     uint32_t history_s;
     uint64_t history_bytes; /* on this node */
+    struct hits reads;      /* that this node served */
 };
 
 struct server_figures {

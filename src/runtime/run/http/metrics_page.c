@@ -267,6 +267,26 @@ static void write_keys(struct page *p)
             sample(p, f->node.db[db].keys, "keyspace=\"%s\"", f->space[db]);
 }
 
+static void write_reads(struct page *p, bool found)
+{
+    const struct server_figures *f = p->figures;
+    for (unsigned db = 0; db < NODE_SPACES; db++) {
+        const struct hits reads = f->keyspaces[db].reads;
+        if (f->space[db][0] != '\0' && (reads.hits + reads.misses > 0 || db == 0))
+            sample(p, found ? reads.hits : reads.misses, "keyspace=\"%s\"", f->space[db]);
+    }
+}
+
+static void write_keyspace_hits(struct page *p)
+{
+    write_reads(p, true);
+}
+
+static void write_keyspace_misses(struct page *p)
+{
+    write_reads(p, false);
+}
+
 static void write_cache_hits(struct page *p)
 {
     sample(p, p->figures->node.engine.hits, NULL);

@@ -212,6 +212,7 @@ struct keyspace_row {
     unsigned db;
     struct size_limit limit;
     struct cluster_usage usage;
+    struct hits reads;
 };
 
 static void append_limit(const struct node *node, const struct keyspace_row *k, struct buffer *out)
@@ -223,6 +224,7 @@ static void append_limit(const struct node *node, const struct keyspace_row *k, 
     append_known(out, "size", size.known, size.bytes);
     append_known(out, "evicted_keys", true, size.evictions);
     append_known(out, "refused_writes", true, metrics_read(&node->size_refusals[k->db]));
+    append_known(out, "full", true, size_limit_is_full(k->limit, size.bytes, size.evictable_bytes));
 }
 
 static void append_keyspace(const struct node *node, const struct keyspace_row *k, bool first,
@@ -249,10 +251,13 @@ static void append_keyspace(const struct node *node, const struct keyspace_row *
     append_known(out, "keys", k->usage.known, k->usage.keys);
     append_known(out, "bytes", k->usage.known, k->usage.bytes);
     append_known(out, "estimated", true, k->usage.estimated);
+    append_known(out, "hits", true, k->reads.hits);
+    append_known(out, "misses", true, k->reads.misses);
     buffer_append_str(out, "}");
 }
 
-static void append_cluster_keyspaces(const struct server_look *look, struct buffer *out)
+static void append_cluster_keyspaces(const struct server_look *look, const struct server_figures *f,
+                                     struct buffer *out)
 {
     unsigned count;
     const struct cluster_state *state = look->view->state;
@@ -271,6 +276,7 @@ static void append_cluster_keyspaces(const struct server_look *look, struct buff
             .atomic = k->atomic,
             .db = k->place,
             .limit = k->limit,
+            .reads = f->keyspaces[k->place].reads,
             .usage = cluster_usage(&look->facts, k),
         };
         append_keyspace(look->facts.node, &row, i == 0, out);
@@ -290,6 +296,7 @@ static void append_standalone_keyspaces(const struct node *node, const struct se
             .number = f->keyspaces[db].number,
             .db = db,
             .limit = f->keyspaces[db].limit,
+            .reads = f->keyspaces[db].reads,
             .usage = {.known = true,
                       .estimated = !f->node.db[db].exact,
                       .keys = f->node.db[db].keys,
@@ -306,7 +313,7 @@ static void append_keyspaces(const struct server_look *look, const struct server
 {
     buffer_append_str(out, ",\"keyspaces\":[");
     if (look->known)
-        append_cluster_keyspaces(look, out);
+        append_cluster_keyspaces(look, f, out);
     else if (!cluster_view_clustered(look->view) && f->counted)
         append_standalone_keyspaces(look->facts.node, f, out);
     buffer_append_str(out, "]");

@@ -13,6 +13,7 @@
 #include "machine/machine_history.h"
 #include "machine/machine_writes.h"
 #include "machine/requests.h"
+#include "node/hits.h"
 #include "route/item_script.h"
 #include "route/lane/lane_keys.h"
 #include "route/reach.h"
@@ -468,7 +469,7 @@ static void run_request(struct run *run, struct buffer *result)
 {
     struct lane_batch *b = run->batch;
     struct shard_metrics *metrics = &b->front->node->metrics[b->front->shard->id];
-    uint64_t hits = metrics->keyspace_hits, misses = metrics->keyspace_misses;
+    const struct hits counted = {metrics->keyspace_hits, metrics->keyspace_misses};
     uint64_t put_bytes = overlay_put_bytes(b->writes), puts = overlay_puts(b->writes);
     size_t noted = notices_mark(&b->notices), changed = b->changes.len;
     if (unlikely(run->reruns->runs > 0) && reruns_exhausted(run->reruns, b->front)) {
@@ -519,8 +520,7 @@ static void run_request(struct run *run, struct buffer *result)
     if (!PLANTED(limits_lane_keeps_events))
         b->changes.len = changed;
     /* The rerun will count these reads. */
-    metrics_sub(&metrics->keyspace_hits, metrics->keyspace_hits - hits);
-    metrics_sub(&metrics->keyspace_misses, metrics->keyspace_misses - misses);
+    hits_undo(b->front->node, b->front->shard->id, counted);
 }
 
 static void run_numbered(struct run *run, struct buffer *result)

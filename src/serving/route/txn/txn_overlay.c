@@ -16,6 +16,7 @@
 #include "command/atomic/overlay_rows.h"
 #include "command/front_state.h"
 #include "machine/machine_item.h"
+#include "node/hits.h"
 #include "node/shares.h"
 #include "route/item_script.h"
 #include "route/reach.h"
@@ -652,9 +653,8 @@ static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_ru
 /* What a discarded run has read counts when it runs again. */
 static void run_uncount(const struct run *run)
 {
-    struct shard_metrics *m = metrics_of(run->overlay);
-    metrics_sub(&m->keyspace_hits, m->keyspace_hits - run->hits);
-    metrics_sub(&m->keyspace_misses, m->keyspace_misses - run->misses);
+    const struct front *f = run->overlay->front;
+    hits_undo(f->node, f->shard->id, (struct hits){run->hits, run->misses});
 }
 
 bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *result)

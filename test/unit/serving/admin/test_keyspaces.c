@@ -3,6 +3,8 @@
 #include "handlers/fake_relay.h"
 #include "wire/version.h"
 
+#define NO_READS "$4\r\nhits\r\n:0\r\n$6\r\nmisses\r\n:0\r\n$11\r\nhit_percent\r\n$-1\r\n"
+
 static void test_keyspaces(void **state)
 {
     node->group->relay = &part_ops;
@@ -37,9 +39,9 @@ static void test_keyspaces(void **state)
                 "*3\r\n$1\r\n0\r\n$1\r\n7\r\n$6\r\norders\r\n");
     fake_expect(
         client, "KEYSPACE INFO orders\r\n",
-        "*16\r\n$4\r\nname\r\n$6\r\norders\r\n$2\r\nid\r\n:3\r\n$11\r\nincarnation\r\n:3\r\n"
+        "*22\r\n$4\r\nname\r\n$6\r\norders\r\n$2\r\nid\r\n:3\r\n$11\r\nincarnation\r\n:3\r\n"
         "$4\r\nmode\r\n$6\r\nstrong\r\n$15\r\nreplicas_wanted\r\n:2\r\n"
-        "$17\r\nreplicas_possible\r\n:2\r\n$3\r\nttl\r\n:7\r\n$4\r\nkeys\r\n:5\r\n");
+        "$17\r\nreplicas_possible\r\n:2\r\n$3\r\nttl\r\n:7\r\n$4\r\nkeys\r\n:5\r\n" NO_READS);
     fake_expect(client, "KEYSPACE USE orders\r\n", "+OK\r\n");
     expect_in("CLIENT INFO", " db=16 ");
     fake_expect(client, "KEYSPACE DROP orders\r\nPING\r\n", "+OK\r\n+PONG\r\n");
@@ -98,14 +100,14 @@ static void test_quorum_keyspaces(void **state)
                 "-ERR READ and WRITE are for keyspaces of MODE quorum\r\n"
                 "-ERR READ is given twice\r\n");
     fake_expect(client, "KEYSPACE CREATE q MODE quorum TTL 9\r\nKEYSPACE INFO q\r\n",
-                "+OK\r\n*22\r\n$4\r\nname\r\n$1\r\nq\r\n$2\r\nid\r\n:2\r\n"
+                "+OK\r\n*28\r\n$4\r\nname\r\n$1\r\nq\r\n$2\r\nid\r\n:2\r\n"
                 "$11\r\nincarnation\r\n:2\r\n$4\r\nmode\r\n$6\r\nquorum\r\n"
                 "$15\r\nreplicas_wanted\r\n:3\r\n$17\r\nreplicas_possible\r\n:3\r\n"
                 "$3\r\nttl\r\n:9\r\n$4\r\nkeys\r\n:5\r\n$4\r\nread\r\n:2\r\n"
                 "$5\r\nwrite\r\n:2\r\n$7\r\npromise\r\n$174\r\n"
                 "A read shows every write that was acknowledged before it, or a newer one. "
                 "Of two writes, one after the other, the later one wins. "
-                "Reads wait for 2 of 3 replicas, writes for 2\r\n");
+                "Reads wait for 2 of 3 replicas, writes for 2\r\n" NO_READS);
     fake_expect(
         client,
         "KEYSPACE ALTER q READ 1 WRITE 1\r\nKEYSPACE ALTER q MODE strong\r\n"
@@ -266,10 +268,12 @@ static void test_keyspaces_alone(void **state)
                 ":1\r\n:100\r\n+OK\r\n:100\r\n:0\r\n:100\r\n:6\r\n");
     fake_expect(client, "KEYSPACE ALTER a:b TTL 0\r\nSET x 3\r\nTTL x\r\nTTL y\r\n",
                 "+OK\r\n+OK\r\n:-1\r\n:100\r\n");
-    fake_expect(client, "KEYSPACE INFO a:b\r\n",
-                "*16\r\n$4\r\nname\r\n$3\r\na:b\r\n$2\r\nid\r\n:17\r\n$11\r\nincarnation\r\n:17\r\n"
-                "$4\r\nmode\r\n$6\r\nstrong\r\n$15\r\nreplicas_wanted\r\n:1\r\n"
-                "$17\r\nreplicas_possible\r\n:1\r\n$3\r\nttl\r\n:0\r\n$4\r\nkeys\r\n:6\r\n");
+    fake_expect(client, "CONFIG RESETSTAT\r\n", "+OK\r\n");
+    fake_expect(
+        client, "KEYSPACE INFO a:b\r\n",
+        "*22\r\n$4\r\nname\r\n$3\r\na:b\r\n$2\r\nid\r\n:17\r\n$11\r\nincarnation\r\n:17\r\n"
+        "$4\r\nmode\r\n$6\r\nstrong\r\n$15\r\nreplicas_wanted\r\n:1\r\n"
+        "$17\r\nreplicas_possible\r\n:1\r\n$3\r\nttl\r\n:0\r\n$4\r\nkeys\r\n:6\r\n" NO_READS);
     expect_in("INFO keyspace", "keyspace_a:b:keys=6,expires=4,avg_ttl=100000\r\n");
     expect_in("CLIENT LIST", " db=16 ");
     expect_in("CLIENT LIST", " keyspace=a:b\n");

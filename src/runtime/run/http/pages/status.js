@@ -198,6 +198,14 @@ function drawHealth(s) {
       step.command ? make("code", "", typed(step.command)) : "")));
 }
 
+// A full keyspace refuses writes although its nodes are healthy, so it has a notice of its own.
+function drawFull(keyspaces) {
+  show("full", ...(keyspaces || []).filter((k) => k.full).map((k) =>
+    make("li", "", make("strong", "", `Keyspace ${k.name} is full.`), ` Writes that add data are refused above ${bytes(k.maxsize)}. `,
+      `Delete keys${k.policy === "noeviction" ? "" : " that have no TTL"}, or raise the limit: `,
+      make("code", "", `torc keyspace alter ${k.name} maxsize SIZE`))));
+}
+
 function gauge(name, value, more, drawing) {
   return make("div", "", make("div", "faint", name), make("b", "", value), " ", make("span", "faint", more), drawing || "");
 }
@@ -291,6 +299,7 @@ function keyspaceRow(k) {
   const options = [k.db != null && `DB ${k.db}`, k.ttl > 0 && `TTL ${duration(k.ttl)}`, k.home != null && `only in partition ${k.home}`,
     k.history > 0 && `history ${duration(k.history)}`, k.read != null && `read ${k.read}, write ${k.write}`, k.siblings > 0 && "siblings",
     k.atomic > 0 && "atomic", k.policy, k.evicted_keys > 0 && `${count(k.evicted_keys)} evicted`,
+    k.hits + k.misses > 0 && `${percent(Math.floor((1000 * k.hits) / (k.hits + k.misses)))} hits here`,
     k.refused_writes > 0 && `${plural(k.refused_writes, "write")} refused here`].filter(Boolean);
   const size = k.size ?? k.bytes, tight = k.policy === "noeviction" && size >= 0.9 * k.maxsize; // a cache is meant to be full
   const limit = k.maxsize > 0 ? [make("div", "faint", `of ${bytes(k.maxsize)}`, bar(size, k.maxsize, tight ? "tight" : ""))] : [];
@@ -336,6 +345,7 @@ function drawFacts({ backup, tls, cluster }) {
 function draw(s) {
   drawTop(s);
   drawHealth(s);
+  drawFull(s.keyspaces);
   $("members-part").hidden = !s.cluster;
   $("moves-part").hidden = !s.cluster || s.moves.under_way + s.moves.to_come === 0;
   if (s.cluster) {
