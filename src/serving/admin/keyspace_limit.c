@@ -5,6 +5,7 @@
 #include "call/db_number.h"
 #include "command/dispatch.h"
 #include "command/pending.h"
+#include "command/session_state.h"
 #include "node/sizes.h"
 
 #define COUNT_POLL_US 20000
@@ -35,6 +36,9 @@ bool keyspace_limit_fits(struct call *c, struct size_limit limit, bool history)
 const char *keyspace_limit_policy(const struct call *c)
 {
     if (node_loading(c->node) || c->node->keyspaces.limit[c->db].bytes == 0)
+        return NULL;
+    const struct session *s = c->in_script ? NULL : c->session;
+    if (s != NULL && session_space_gone(s)) /* another keyspace has taken its place */
         return NULL;
     return size_policy_name(c->node->keyspaces.limit[c->db].policy);
 }

@@ -13,5 +13,5 @@ bool keyspace_limit_fits(struct call *c, struct size_limit limit, bool history);
 bool keyspace_limit_confirmed(struct call *c, unsigned db, const struct keyspace_options *o,
                               struct size_limit old);
 /* The POLICY of the selected keyspace, which clients see as maxmemory-policy. NULL if it has no
- * limit, or the node is loading. */
+ * limit, was dropped, or the node is loading. */
 const char *keyspace_limit_policy(const struct call *c);
