@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/glob.h"
+#include "base/number.h"
 #include "base/status.h"
 #include "node/config_redis.h"
 
@@ -184,6 +185,7 @@ static bool value_is_optional(int index)
 struct redis_flags {
     struct config_redis lines;
     bool saves;       /* the last --save asks for snapshots */
+    bool unix_socket; /* the last --unixsocket names one */
     bool may_persist; /* nothing but `--appendonly no` has switched persistence off */
 };
 
@@ -193,6 +195,14 @@ static bool has_more(const struct arguments *a)
     const char *next = a->at + 1 < a->argc ? a->argv[a->at + 1] : NULL;
     return next != NULL && !is_flag(next) && !config_is_subcommand(next) &&
            !glob_match(slice_str("*.conf"), slice_str(next), false);
+}
+
+/* Whether a list goes on. In `--join HOST PORT` the port is a mistake, and no second host. */
+static bool list_has_more(const struct arguments *a, int index)
+{
+    int64_t number;
+    return has_more(a) && (index == CONFIG_INDEX_output_limits ||
+                           number_parse_i64(slice_str(a->argv[a->at + 1]), &number) != 0);
 }
 
 static void add_word(struct buffer *words, struct slice word)
@@ -221,12 +231,16 @@ static int parse_user(struct settings *s, struct arguments *a, const struct flag
                       char error[CONFIG_ERROR_BYTES])
 {
     BUFFER_AUTO struct buffer line = {0};
-    const char *word = flag->value != NULL ? flag->value : take_value(a, false);
-    if (word == NULL) {
-        config_error(error, "%s: needs a name and ACL rules", flag->where);
+    const char *name = flag->value != NULL ? flag->value : take_value(a, false);
+    const char *word = take_value(a, false);
+    /* A bare name probably means a system account, and would replace all stored users. */
+    if (name == NULL || word == NULL) {
+        config_error(error, "%s: needs a name and ACL rules, each as an argument of its own",
+                     flag->where);
         return ST_INVALID;
     }
-    buffer_append_str(&line, "user");
+    buffer_append_str(&line, "user ");
+    config_append_quoted(&line, slice_str(name));
     for (; word != NULL; word = take_value(a, false)) {
         buffer_append_u8(&line, ' ');
         config_append_quoted(&line, slice_str(word));
@@ -272,7 +286,7 @@ static int parse_setting(struct redis_flags *redis, struct settings *s, struct a
     }
     a->after_secret = config_secret((unsigned)index);
     bool is_list = config_redis_takes_words(config_find(flag->name));
-    if (is_list && (has_more(a) || strstr(flag->value, "::*") != NULL))
+    if (is_list && (list_has_more(a, index) || strstr(flag->value, "::*") != NULL))
         return parse_line(redis, s, a, flag, error);
     int st = flag_set(s, flag, index, error);
     if (st == 0 || port_of(index) >= 0 || config_redis_is_idle(flag->name))
@@ -295,13 +309,30 @@ static int parse_flag(struct redis_flags *redis, struct settings *s, struct argu
             redis->may_persist = s->persistence;
         return st;
     }
+    /* Only a password may begin with a dash. Any other such word is the next flag. */
+    bool is_password = glob_match(slice_str("*auth"), flag->name, true) ||
+                       glob_match(slice_str("*-pass"), flag->name, true);
     if (flag->value == NULL)
-        flag->value = take_value(a, index == CONFIG_INDEX_save);
+        flag->value = take_value(a, !is_password);
     if (flag->value == NULL)
         flag->value = "";
     if (index == CONFIG_INDEX_save) /* without a shell, "" arrives with its quotes */
         redis->saves = flag->value[strspn(flag->value, "\"' ")] != '\0';
+    if (slice_is_word(flag->name, "unixsocket"))
+        redis->unix_socket = flag->value[0] != '\0';
     return parse_line(redis, s, a, flag, error);
+}
+
+/* With --port 0 Torc picks a free port, where Redis would open none. After a redis.conf, released
+ * builds accept that. */
+static int check_unix_socket(const struct redis_flags *redis, const struct settings *s,
+                             char error[CONFIG_ERROR_BYTES])
+{
+    if (!redis->unix_socket || s->port != 0 || s->notes.redis_dump != NULL)
+        return 0;
+    config_error(error, "flag --unixsocket: with port 0 Redis serves only its Unix socket, and "
+                        "Torc has none: choose a port");
+    return ST_INVALID;
 }
 
 static bool parse_request(const struct flag *flag, struct config_request *request)
@@ -450,6 +481,8 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
     apply_save(&redis, s);
     if (st == 0)
         st = config_redis_end_tls(&redis.lines, s, error);
+    if (st == 0)
+        st = check_unix_socket(&redis, s, error);
     request->backup = role.value != NULL && strcmp(role.value, "backup") == 0;
     return st == 0 && role.name.len > 0 ? check_role(s, role.value, error) : st;
 }

@@ -413,13 +413,19 @@ int config_redis_end_tls(const struct config_redis *r, struct settings *s,
     if (r->tls_port == 0)
         return 0;
     if (s->port != 0 && s->port != r->tls_port) {
-        config_error(error,
-                     "%s: Torc has one port for TLS and plain clients. For TLS alone add 'port 0'. "
-                     "For both set 'port %d', and move the plain clients there",
-                     r->tls_where, (int)r->tls_port);
+        if (r->of_flags)
+            config_error_unknown(error, r->tls_where, slice_str("tls-port"));
+        else
+            config_error(
+                error,
+                "%s: Torc has one port for TLS and plain clients. For TLS alone add 'port 0'. "
+                "For both set 'port %d', and move the plain clients there",
+                r->tls_where, (int)r->tls_port);
         return ST_INVALID;
     }
-    if (r->of_flags && s->tls == TLS_OFF) /* the flag overrides a file's `tls = off` */
+    /* The flags override a file that asks for less TLS. */
+    if (r->of_flags &&
+        (s->tls == TLS_OFF || (s->port == 0 && s->source[CONFIG_INDEX_tls] != FROM_FLAG)))
         s->source[CONFIG_INDEX_tls] = FROM_DEFAULT;
     set_default(r, s, CONFIG_INDEX_tls, s->port == 0 ? "required" : "optional");
     set_default(r, s, CONFIG_INDEX_tls_auth_clients, "yes");

@@ -100,6 +100,9 @@ static void test_directives_are_flags(void **state)
     expect(TLS "--tls-port|1|--port|0", "port", "1", NULL);
     expect(TLS "--tls-port|1|--port|0", "tls-auth-clients", "yes", NULL);
     expect(TLS "-c|tls = off|--tls-port|1|--port|0", "tls", "required", NULL);
+    expect(TLS "-c|tls = optional|--tls-port|1|--port|0", "tls", "required", NULL);
+    expect(TLS "-c|tls = required|--tls-port|1|--port|1", "tls", "required", NULL);
+    expect(TLS "--tls-port|1|--port|0|--unixsocket|/s", "port", "1", "no Unix socket");
     expect(TLS "--tls-replication|yes", "peer-tls", "required", NULL);
 }
 
@@ -109,6 +112,8 @@ static void test_settings_keep_their_meaning(void **state)
     expect("--port|0", "port", "0", NULL);
     expect("--dir|/d|--logfile|l", "log-file", "l", NULL);
     expect("--password=a 'b", "password", "a 'b", NULL);
+    expect("-c|bind h|--appendonly|-password|p", "password", "p", NULL);
+    expect("-cluster-enabled|-join|h:1", "join", "h:1", NULL);
     expect("--bind|h:1|server", "address", "h", NULL);
 }
 
@@ -126,7 +131,11 @@ static void test_refusals(void **state)
         {"--replicaof h 1", "follows no other server"},
         {"--rename-command|KEYS", "two words"},
         {"--user", "needs a name"},
-        {TLS "--tls-port|1", "one port"},
+        {"--user|torc|--port|1", "ACL rules"},
+        {"--join|h|7001", "expected a flag"},
+        {"--address|h|7001", "expected a flag"},
+        {"--port|0|--unixsocket|/s", "choose a port"},
+        {TLS "--tls-port|1", "there is no tls-port"},
         {TLS "--tls-key-file-pass|SSS|--tls|required", "openssl pkey"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
