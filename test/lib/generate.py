@@ -1,8 +1,9 @@
 """Random command sequences for the differential test, all from one seed.
 
-Five profiles: `sane` mostly makes valid commands over few keys, so that state builds up; `wild` throws
+Six profiles: `sane` mostly makes valid commands over few keys, so that state builds up; `wild` throws
 options and numbers together without sense, to compare which error wins; `collections` works on hashes, lists, sets
-and sorted sets, `streams` on streams, and `extras` has GEO commands, SORT and HyperLogLogs.
+and sorted sets, `streams` on streams, `extras` has GEO commands, SORT and HyperLogLogs, and `scripts` mixes commands with
+scripts and functions that use undeclared keys.
 Times to live are either in the far future or in the past: nothing expires while a run compares.
 """
 
@@ -207,6 +208,17 @@ class Generator:
 
     def streams(self, _):
         return self.stream_commands.next(), None, None
+
+    def scripts(self, _):
+        pick = self.random.choice
+        command = pick(([b"GET", self.key()], [b"GETDEL", self.key()], [b"BITCOUNT", self.key()], [b"MGET", *self.keys()],
+                        [b"APPEND", self.key(), self.value()], [b"SET", self.key(), self.value()]))
+        if self.random.random() < 0.5:
+            name, text = pick(((b"EVAL", b"return redis.call(unpack(ARGV))"), (b"FCALL", b"any")))
+            declared = [self.key() for _ in range(pick((0, 1, 1, 1, 1, 2)))]
+            reads = name == b"EVAL" and command[0] == b"GET"
+            command = [b"EVAL_RO" if reads else name, text, b"%d" % len(declared), *declared, *command]
+        return command, None, None
 
     def word(self, word):
         if word in ("value", "index"):

@@ -3,6 +3,7 @@
 #include "call/db_number.h"
 #include "command/dispatch.h"
 #include "command/gather.h"
+#include "command/pubsub/pubsub.h"
 #include "node/shard_loan.h"
 
 /* How many times a command waits for a busy shard before it stops that shard's thread. */
@@ -83,6 +84,24 @@ bool dispatch_borrows(const struct session *s, const struct command *cmd, unsign
     /* Events of a key keep their order if one shard publishes them. */
     bool publishes = s->shard->notices != NULL && (cmd->flags & CMD_WRITE);
     return is_quick(cmd) && !publishes && !s->forwards && shard_borrow(s->shard, shard);
+}
+
+static bool batch_stays_at(const struct front *f, unsigned shard)
+{
+    for (int i = 0; i < f->key_count; i++)
+        if (node_shard_index(f->node, f->keys[i].key.partition) != shard)
+            return false;
+    return true;
+}
+
+bool dispatch_script_borrows(const struct session *s, unsigned shard)
+{
+    /* The messages of scripts on one key keep their order if one shard publishes them. */
+    if (s->forwards || batch_stays_at(s->front, shard) || pubsub_subscriptions(s->front) > 0)
+        return false;
+    if ((s->shard->loans & ~(UINT64_C(1) << shard | s->shards_wanted)) != 0)
+        shard_return(s->shard);
+    return shard_borrow(s->shard, shard);
 }
 
 void dispatch_prefetch_shards(struct session *s)

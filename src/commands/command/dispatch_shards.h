@@ -2,6 +2,7 @@
  *
  * - Keys of one other shard: a quick command borrows it if that takes no waiting. Otherwise the
  *   command is sent there (relay/shards.c).
+ *   A script borrows it too if its pipeline spans shards, and would stop for each answer.
  * - Keys of several shards: it borrows them (node/shard_loan.h). If one stays busy, the session is
  *   parked until that one answers, and all shards go on meanwhile. After a few tries the command
  *   holds the busy ones and borrows the rest, so it never starves.
@@ -17,6 +18,8 @@ uint64_t dispatch_key_shards(const struct call *c);
 
 /* Tries to borrow `shard`, so that a command on its keys can run here. Returns true on success. */
 bool dispatch_borrows(const struct session *s, const struct command *cmd, unsigned shard);
+/* The same for a script. */
+bool dispatch_script_borrows(const struct session *s, unsigned shard);
 
 /* Prefetches the keys of the session's batch in the shards that it has, or can borrow. */
 void dispatch_prefetch_shards(struct session *s);

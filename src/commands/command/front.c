@@ -232,6 +232,11 @@ bool front_hands_out(const struct front *f)
            (unlikely(f->tracks) && tracking_hands_out(f));
 }
 
+bool front_hurries(const struct front *f)
+{
+    return f->hurried_turn == f->shard->turn;
+}
+
 void front_evicted(struct front *f, const struct key *key)
 {
     metrics_add(&f->node->metrics[f->shard->id].evicted_keys, 1);

@@ -32,6 +32,8 @@ void front_turn_end(struct front *f, bool loading);
 void front_evicted(struct front *f, const struct key *key);
 /* That is going to hand out messages of this turn. */
 bool front_hands_out(const struct front *f);
+/* Whether a pipeline passes from shard to shard, so that this turn must not stop for a sync. */
+bool front_hurries(const struct front *f);
 
 /* A message of another node, on the shard's thread, inside a turn. false: it is none for commands.
  */

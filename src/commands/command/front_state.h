@@ -92,6 +92,7 @@ struct front {
     struct list_head doomed;      /* sessions to be closed at the turn's end */
     struct list_head forwarded;   /* parts from other shards that wait here until they may write */
     struct list_head outbox;      /* parts (command batches) to be sent to another shard */
+    uint64_t hurried_turn;        /* the last turn that sent, ran or received a hurried part */
     struct list_head spare_parts; /* free list of relay/shards.c */
     unsigned spare_part_count;
     struct env_timer timer;

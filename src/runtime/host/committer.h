@@ -66,6 +66,8 @@ int committer_lack(const struct committer *c, unsigned shard);
 void committer_turn_ended(struct committer *c);
 /* Whether that is going to sync, or to have the sync thread do it. */
 bool committer_turn_syncs(struct committer *c);
+/* In place of committer_turn_ended(), for a shard that must go on: the sync thread does it. */
+void committer_hand_over(struct committer *c);
 bool committer_disk_full(const struct committer *c); /* the log has no next segment */
 bool committer_no_room(const struct committer *c);   /* as there is no room for one */
 

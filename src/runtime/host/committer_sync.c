@@ -179,6 +179,14 @@ void committer_turn_ended(struct committer *c)
     pthread_mutex_unlock(&c->lock);
 }
 
+void committer_hand_over(struct committer *c)
+{
+    pthread_mutex_lock(&c->lock);
+    c->sync_handed = true;
+    sync_thread_wake(c);
+    pthread_mutex_unlock(&c->lock);
+}
+
 int committer_sync(struct committer *c)
 {
     pthread_mutex_lock(&c->lock);

@@ -7,14 +7,18 @@
  * command (transactions, commands of several shards or of the connection's state) waits for them
  * first: no two parts of one session are ever under way to the same shard.
  *
+ * A script may use any key, so it keeps its place: it waits for the parts of other shards, and
+ * later commands for other shards wait for it. Such a wait is for their execution only. The parts
+ * are *hurried*: they come back once they are in the log, and the session's replies await the sync.
+ *
  * What is under way is bounded, as output is: a part whose replies have come to front.part_bytes
  * comes back with some of its commands not run. The session gets the replies up to the first one
  * that is missing; once most of them were sent, the part goes on. It also comes back if the node's
  * budget has no room for a long reply, and goes on when its session has waited for that.
  *
- * A part comes back when its replies may be shown: when the turn they depend on is committed at the
- * shard that ran it. When the client goes away meanwhile the parts still run, and the last one that
- * comes back frees all. */
+ * Any other part comes back when its replies may be shown: when the turn they depend on is
+ * committed at the shard that ran it. When the client goes away meanwhile the parts still run, and
+ * the last one that comes back frees all. */
 #include "relay/shards.h"
 
 #include <stdlib.h>
@@ -39,6 +43,8 @@
 #define SPARE_PARTS_MAX  64                      /* that a shard keeps for reuse, */
 #define SPARE_PART_BYTES (2 * REPLY_CHUNK_BYTES) /* each with so much memory at most */
 #define PREFETCH_ITEMS   32
+#define PUSH_FLAGS       (CMD_PUSH | CMD_SCRIPT)
+#define ANY_FLAGS        UINT32_MAX
 
 struct item {
     const struct command *command;
@@ -62,6 +68,7 @@ struct part { /* commands for one shard */
     uint64_t wanted_bytes;    /* its next command waits for so much of that; 0: it does not */
     bool overdraws;           /* its session did when it was sent */
     uint64_t gate;            /* turn of the shard that runs it */
+    uint64_t unsynced_lsn;    /* it came back before the log was synced up to here; 0: never */
     uint64_t due_us;
     unsigned ran, taken; /* items; taken: their replies */
     unsigned unawaited;  /* no push waits for the first so many items */
@@ -75,6 +82,7 @@ struct part { /* commands for one shard */
     bool holding;
     bool fetching; /* the fetch is being begun: it may end before that returns */
     bool slowed;
+    bool published; /* one of its scripts has */
 };
 
 struct shards {
@@ -89,6 +97,8 @@ struct shards {
     struct caller *caller;        /* a copy of the session's, for scripts */
     unsigned left;                /* parts under way */
     struct session_client client; /* once it is closed, reads fetch nothing more */
+    uint32_t may_wait; /* command flags: PUSH_FLAGS, or ANY_FLAGS once a script is gathered */
+    bool hurried;
     struct part *parts[NODE_SHARDS_MAX];
 };
 
@@ -134,6 +144,7 @@ static struct shards *shards_of(struct session *s, const struct call *c)
     w->keys_version = s->front->keys_version;
     w->client = (struct session_client){.gone = s->ops->gone, .fd = s->fd};
     w->client_id = s->id;
+    w->may_wait = PUSH_FLAGS;
     memcpy(w->peer, s->peer, sizeof(w->peer));
     w->caller = caller_copy(c->caller);
     gather_begin(&w->gather, &shards_ops, s);
@@ -211,9 +222,7 @@ static unsigned item_count(const struct part *part)
     return (unsigned)(part->items.len / sizeof(struct item));
 }
 
-/* --- the order of pushes (push_order.h), while parts are gathered --- */
-
-#define PUSH_FLAGS (CMD_PUSH | CMD_SCRIPT)
+/* --- the order of scripts and of pushes (push_order.h), while parts are gathered --- */
 
 static const struct item *item_at(const struct part *part, unsigned at)
 {
@@ -260,12 +269,36 @@ static bool push_waits(struct shards *w, unsigned shard)
     return false;
 }
 
+static bool involves_script(const struct shards *w, const struct call *c)
+{
+    return w->may_wait == ANY_FLAGS || (c->command->flags & CMD_SCRIPT);
+}
+
+/* Whether a command for that shard has to wait for those that are gathered. */
+static __attribute__((noinline)) bool must_wait(struct shards *w, const struct call *c,
+                                                unsigned shard)
+{
+    if (!involves_script(w, c))
+        return push_waits(w, shard);
+    for (unsigned i = 0; i < w->home->node->shards; i++)
+        if (w->parts[i] != NULL && i != shard)
+            return true;
+    return false;
+}
+
+static enum verdict await_gathered(struct shards *w, const struct call *c)
+{
+    w->hurried = involves_script(w, c);
+    CHECK(gather_first(w->gather.session));
+    return VERDICT_PARKED;
+}
+
 /* --- what is done with a command --- */
 
 /* Then the borrowed shard judges a write itself: by its own memory, and after its own upkeep. */
 static bool meets_pressure(const struct call *c, unsigned shard)
 {
-    return (c->command->flags & CMD_WRITE) &&
+    return (c->command->flags & (CMD_WRITE | CMD_SCRIPT)) &&
            (engine_pressure(c->shard->engine) > 0 ||
             engine_pressure(node_shard(c->node, shard)->engine) > 0);
 }
@@ -275,19 +308,24 @@ static enum verdict shards_take(struct session *s, struct call *c)
     if (s->holding || node_loading(s->front->node))
         return VERDICT_RUN;
     if (!may_travel(s, c))
-        return gather_first(s) ? VERDICT_PARKED : VERDICT_RUN;
+        return s->gather != NULL ? await_gathered(shards_of(s, c), c) : VERDICT_RUN;
     unsigned shard = node_shard_index(s->front->node, c->keys[0].key.partition);
-    if (unlikely(c->command->flags & PUSH_FLAGS) && s->gather != NULL &&
-        push_waits(shards_of(s, c), shard) && gather_first(s))
-        return VERDICT_PARKED;
+    struct shards *w = s->gather != NULL ? container_of(s->gather, struct shards, gather) : NULL;
+    if (w != NULL && unlikely(c->command->flags & w->may_wait) && must_wait(w, c, shard))
+        return await_gathered(w, c);
     if (shard == s->shard->id)
         return VERDICT_RUN;
-    bool follows = s->gather != NULL && shards_of(s, c)->parts[shard] != NULL;
+    bool follows = w != NULL && w->parts[shard] != NULL;
     if ((!follows || PLANTED(single_loan_overtakes)) && dispatch_borrows(s, c->command, shard) &&
         !meets_pressure(c, shard))
         return VERDICT_RUN;
+    if (unlikely(c->command->flags & CMD_SCRIPT)) {
+        if (!follows && dispatch_script_borrows(s, shard) && !meets_pressure(c, shard))
+            return VERDICT_RUN;
+        shards_of(s, c)->may_wait = ANY_FLAGS;
+    }
     dispatch_forget_tries(s);
-    struct shards *w = shards_of(s, c);
+    w = shards_of(s, c);
     struct part *part = part_get(w, shard);
     struct item item = {
         .command = c->command,
@@ -531,12 +569,20 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
     return ITEM_DONE;
 }
 
+static void hurry_turn(const struct shards *w, struct front *f)
+{
+    if (unlikely(w->hurried))
+        f->hurried_turn = f->shard->turn;
+}
+
 /* Until nothing is left to run, or enough to be sent first. */
 static void part_run(struct part *part, struct front *f)
 {
     f->settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     struct item *items = (struct item *)part->items.data;
     enum item_result result = ITEM_DONE;
+    const struct shard_metrics *metrics = &f->node->metrics[f->shard->id];
+    uint64_t published = metrics->pubsub_published;
     f->timing.peer = part->of->peer;
     shard_defer_begin(f->shard);
     while (part->ran < item_count(part) && result < ITEM_WAITS && part_has_room(part)) {
@@ -546,10 +592,12 @@ static void part_run(struct part *part, struct front *f)
     shard_defer_end(f->shard);
     timing_end(f);
     f->timing.peer = NULL;
+    part->published |= metrics->pubsub_published != published;
+    hurry_turn(part->of, f);
     if (result == ITEM_WAITS)
         return;
     part->task.run = part_back;
-    list_push_back(&f->outbox, &part->link); /* goes when its turn is committed */
+    list_push_back(&f->outbox, &part->link); /* goes at the end of a turn */
 }
 
 static void part_fetched(void *owner, int error)
@@ -576,12 +624,16 @@ static void part_arrived(struct env_task *task, struct shard *on)
 
 /* --- sending --- */
 
-/* false: the other mailbox is full. */
+/* Returns false if it must wait for a commit, or the other mailbox is full. Messages to subscribers
+ * leave only with the commit, and their client's next ones must not pass them. */
 static bool part_post(struct part *part, struct front *from)
 {
     bool back = part->task.run == part_back;
-    if (back && part->gate > from->shard->committed_turn)
-        return false;
+    if (back && part->gate > from->shard->committed_turn) {
+        if (!part->of->hurried || (part->published && front_hands_out(from)))
+            return false;
+        part->unsynced_lsn = shard_settle(from->shard);
+    }
     unsigned to = back ? part->of->home->id : part->shard;
     return from->shard->env->ops->post(from->shard->env, to, &part->task, false);
 }
@@ -633,6 +685,7 @@ static void part_send(struct part *part, struct front *f)
 static bool shards_send(struct gather *g)
 {
     struct shards *w = container_of(g, struct shards, gather);
+    hurry_turn(w, g->front);
     for (unsigned i = 0; i < g->front->node->shards; i++) {
         if (w->parts[i] == NULL)
             continue;
@@ -706,8 +759,14 @@ static bool any_exceeded(const struct shards *w)
 
 static void part_back(struct env_task *task, struct shard *on)
 {
-    struct shards *w = container_of(task, struct part, task)->of;
+    const struct part *part = container_of(task, struct part, task);
+    struct shards *w = part->of;
     struct session *s = w->gather.session;
+    if (unlikely(part->unsynced_lsn != 0)) {
+        shard_await(on, part->unsynced_lsn);
+        w->gather.home_gate = on->turn;
+        hurry_turn(w, w->gather.front);
+    }
     if (--w->left > 0)
         return;
     if (s != NULL && any_exceeded(w)) {

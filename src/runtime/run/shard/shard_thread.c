@@ -258,7 +258,7 @@ static void sync_turn(struct shard_thread *t)
     /* Replies that do not need this sync do not wait for it; but who publishes is not answered
      * before the message is on its way. */
     if (committer_turn_syncs(t->shared->committer) && !ignores_syncs(t)) {
-        bool replies = !front_hands_out(t->front);
+        bool replies = !front_hands_out(t->front), hurries = front_hurries(t->front);
         if (replies) {
             conn_flush_all(t);
             grpc_conns_flush(t->grpc);
@@ -266,7 +266,10 @@ static void sync_turn(struct shard_thread *t)
         lend_begin(t);
         if (replies)
             loop_submit(t->loop);
-        committer_turn_ended(t->shared->committer);
+        if (unlikely(hurries))
+            committer_hand_over(t->shared->committer);
+        else
+            committer_turn_ended(t->shared->committer);
         lend_end(t);
     }
     t->synced_lsn = committer_synced_lsn(t->shared->committer);

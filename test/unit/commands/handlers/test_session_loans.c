@@ -181,6 +181,45 @@ static void test_a_script_that_reads_sessions_holds_all(void **state)
     assert_int_equal(node->node->metrics[1].shard_holds, 1);
 }
 
+#define SCRIPT "EVAL \"return redis.call(unpack(ARGV))\" 1 "
+
+static void test_scripts_keep_their_place(void **state)
+{
+    for (busy = 0; busy < 1 << SHARDS; busy++) {
+        send_at_home(client, "SET @2 0\r\n" SCRIPT "@0 INCR @2\r\nINCR @2\r\nSTRLEN @2\r\n");
+        expect_in_the_end(client, "+OK\r\n:1\r\n:2\r\n:1\r\n");
+        send_at_home(client, SCRIPT "@2 INCR @2\r\n" SCRIPT "@0 INCR @2\r\n");
+        expect_in_the_end(client, ":3\r\n:4\r\n");
+        send_at_home(client, SCRIPT "@0 SET @1 5\r\nINCR @1\r\n");
+        expect_in_the_end(client, "+OK\r\n:6\r\n");
+    }
+}
+
+static void test_scripts_of_one_shard_travel_together(void **state)
+{
+    send_at_home(client, SCRIPT "@0 INCR @0\r\nINCR @0\r\n" SCRIPT "@0 INCR @0\r\n");
+    assert_int_equal(node->node->metrics[1].commands_forwarded, 3);
+    assert_int_equal(node->shards[0].task_count, 1);
+    expect_in_the_end(client, ":1\r\n:2\r\n:3\r\n");
+}
+
+static void test_scripts_of_several_shards_borrow(void **state)
+{
+    send_at_home(client, SCRIPT "@0 INCR @0\r\n" SCRIPT "@2 INCR @2\r\n");
+    expect(client, ":1\r\n:1\r\n");
+}
+
+static void test_only_replies_of_scripts_wait_for_the_sync(void **state)
+{
+    node->node->commit_on_sync = true;
+    busy = 1 << 0 | 1 << 2;
+    send_at_home(client, "INCR @2\r\n" SCRIPT "@0 INCR @0\r\n" SCRIPT "@2 INCR @2\r\nINCR @1\r\n");
+    expect_in_the_end(client, "");
+    assert_int_equal(client->state, SESSION_IDLE);
+    node->synced_lsn = node->lsn;
+    expect_in_the_end(client, ":1\r\n:1\r\n:2\r\n:1\r\n");
+}
+
 static void test_clocks_go_with_the_latch(void **state)
 {
     struct shard *lender = node->shards[0].shard;
@@ -245,6 +284,20 @@ static void test_answered_messages_are_not_overtaken(void **state)
     fake_disconnect(subscriber);
 }
 
+static void test_messages_of_scripts_are_not_overtaken(void **state)
+{
+    struct fake_client *subscriber = fake_connect(node, 0);
+    ask(subscriber, "SUBSCRIBE c");
+    buffer_clear(&subscriber->out);
+    node->node->commit_on_sync = true;
+    send_at_home(client, "INCR @2\r\n" SCRIPT "@2 PUBLISH c 1\r\nPUBLISH c 2\r\n");
+    expect_in_the_end(client, "");
+    node->synced_lsn = node->lsn;
+    expect_in_the_end(client, ":1\r\n:1\r\n:1\r\n");
+    expect_in_the_end(subscriber, MESSAGE("1") MESSAGE("2"));
+    fake_disconnect(subscriber);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, setup_loans, teardown)
@@ -258,6 +311,11 @@ int main(void)
         T(test_a_borrowed_write_delays_no_earlier_reply),
         T(test_long_commands_run_at_their_shard),
         T(test_a_script_that_reads_sessions_holds_all),
+        T(test_scripts_keep_their_place),
+        T(test_scripts_of_one_shard_travel_together),
+        T(test_scripts_of_several_shards_borrow),
+        T(test_only_replies_of_scripts_wait_for_the_sync),
+        T(test_messages_of_scripts_are_not_overtaken),
         T(test_clocks_go_with_the_latch),
         T(test_the_lender_is_woken_for_its_work),
         T(test_writes_wait_for_the_lenders_flush),
