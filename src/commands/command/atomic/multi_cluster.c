@@ -61,6 +61,39 @@ static bool is_impossible(const struct front *f, const struct command *cmd)
            cmd->does != DO_acl_save && cmd->does != DO_waitaof;
 }
 
+static bool has_keys(const struct session *s)
+{
+    for (int i = 0; i < s->multi->count; i++)
+        if (multi_is_keyed(&s->multi->queue[i]))
+            return true;
+    return s->multi->scripts || !list_empty(&s->versions);
+}
+
+/* Whether the command needs only this node's shards, which an EXEC without keys holds. */
+static bool is_local(const struct front *f, const struct queued *q)
+{
+    const struct command *cmd = q->command;
+    switch (cmd->does) {
+    case DO_client_list:
+    case DO_client_kill:
+    case DO_client_unblock:
+        return !settings_one_redis(f->settings);
+    case DO_config_set:
+        for (int i = 2; i < q->argc; i += 2)
+            if (config_find(q->argv[i]) == CONFIG_INDEX_notify_keyspace_events)
+                return false;
+        return true;
+    case DO_config_rewrite:
+        return true;
+    case DO_explain:
+    case DO_script_exists:
+    case DO_script_flush:
+        return false;
+    default:
+        return !(cmd->flags & (CMD_ASYNC | CMD_KEYSPACES));
+    }
+}
+
 enum multi_place multi_place(struct session *s, struct call *c, const struct machine_spaces *spaces,
                              uint16_t *ret_partition)
 {
@@ -71,6 +104,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
     if (m->spoiled)
         return MULTI_HOME;
     watch_fail_standalone(s);
+    bool keyed = has_keys(s);
     unsigned partitions = c->node->partitions;
     struct spaces selected = {.db = s->db, .session = s};
     list_foreach (node, &s->versions) { /* the home may have changed since WATCH */
@@ -79,7 +113,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
     }
     for (int i = 0; i < m->count; i++) {
         const struct queued *q = &m->queue[i];
-        if (is_impossible(s->front, q->command))
+        if (is_impossible(s->front, q->command) && (keyed || !is_local(s->front, q)))
             return refuse(s, c,
                           "EXECABORT Transaction discarded because of: '%s' can't be part of a "
                           "transaction in a cluster",
