@@ -425,6 +425,23 @@ static const char *write_fails(void)
     return NULL;
 }
 
+/* PING has the write sent by itself. */
+static const char *write_of_earlier_route_fails(void)
+{
+    struct client *producer = at(follower);
+    WANT(lead_at(follower, "b"));
+    net_block(rig.net, leader, follower);
+    say(producer, "HSET a f v\r\nPING\r\nRPUSH b job");
+    rig_run(&rig, 1000);
+    process_die(rig.p[leader], PROCESS_KILL);
+    WANT(gets(producer, "-UNCERTAIN ", 10000));
+    rig_run(&rig, 100000);
+    buffer_append_u8(&producer->out, 0);
+    WANT(strstr((const char *)producer->out.data, "+PONG\r\n-TRYAGAIN an earlier write") != NULL);
+    WANT(gets(say(producer, "RPUSH b job"), ":1\r\n", 1000));
+    return NULL;
+}
+
 static const char *pushes_share_commits(void)
 {
     BUFFER_AUTO struct buffer jobs = {0}, load = {0};
@@ -509,6 +526,7 @@ int main(void)
         STORY(first_copy_is_late),
         STORY(push_waits_for_write),
         STORY(write_fails),
+        STORY(write_of_earlier_route_fails),
         STORY(pushes_share_commits),
         cmocka_unit_test(test_planted),
     };

@@ -110,11 +110,21 @@ void session_free(struct session *s)
 
 /* --- input --- */
 
+static __attribute__((noinline)) void space_after_failure(struct session *s, uint8_t **ret_to,
+                                                          size_t *ret_len)
+{
+    size_t most = failed_write_read_max(s);
+    resp_space(&s->resp, ret_to, ret_len);
+    if (*ret_len > most)
+        *ret_len = most;
+}
+
 void session_space(struct session *s, void **ret_to, size_t *ret_len)
 {
-    uint8_t *to;
-    resp_space(&s->resp, &to, ret_len);
-    *ret_to = to;
+    if (unlikely(s->failed_write.precedes))
+        space_after_failure(s, (uint8_t **)ret_to, ret_len);
+    else
+        resp_space(&s->resp, (uint8_t **)ret_to, ret_len);
 }
 
 /* The turn's time, without a look at the clock. A node that loads has no turns yet. */
@@ -125,6 +135,8 @@ static inline uint64_t turn_us(const struct session *s)
 
 void session_received(struct session *s, size_t bytes)
 {
+    if (unlikely(s->failed_write.precedes))
+        failed_write_received(s, bytes);
     resp_filled(&s->resp, bytes);
     s->active_us = turn_us(s);
 }
@@ -228,6 +240,14 @@ void session_gate_add(struct session *s, uint64_t offset, uint64_t turn)
     s->gate_count++;
 }
 
+static __attribute__((noinline)) int output_after_failure(struct session *s, uint64_t limit,
+                                                          struct iovec *iov, int max)
+{
+    int count = reply_iovec(&s->reply, limit, iov, max);
+    failed_write_output(s, iov, count);
+    return count;
+}
+
 int session_output(struct session *s, struct iovec *iov, int max)
 {
     if (s->killed || s->reply.exceeded)
@@ -239,6 +259,8 @@ int session_output(struct session *s, struct iovec *iov, int max)
     uint64_t limit = s->gate_count > 0 ? s->gates[s->gate_first].offset : s->reply.written;
     if (s->wait == WAIT_PENDING && s->pending->output_start < limit)
         limit = s->pending->output_start; /* may still be taken back */
+    if (unlikely(s->failed_write.precedes))
+        return output_after_failure(s, limit, iov, max);
     return reply_iovec(&s->reply, limit, iov, max);
 }
 
@@ -249,7 +271,8 @@ void session_output_done(struct session *s, size_t bytes)
     s->active_us = s->front->settings->timeout > 0 ? front_now_us(s->front) : turn_us(s);
     if (unlikely(s->budget.active))
         session_budget_count(s);
-    gather_output_sent(s);
+    if (unlikely(s->gather != NULL))
+        gather_output_sent(s);
 }
 
 uint64_t session_output_pending(const struct session *s)

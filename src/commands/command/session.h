@@ -38,6 +38,9 @@ struct session_host_ops {
      * After false it pauses: the host calls session_run() and session_room_made() when there is
      * room. NULL: there always is. */
     bool (*has_room)(void *host);
+    /* An upper bound of the input that has arrived and was not received yet; 0 if there is none.
+     * Rarely called. NULL: there never is any. */
+    uint64_t (*unread_bytes)(void *host);
 };
 
 struct session_client { /* lets another shard see that a session's client has gone */

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "acl/caller.h"
+#include "command/failed_write.h"
 #include "command/front_state.h"
 #include "command/large_request.h"
 #include "command/session.h"
@@ -105,6 +106,7 @@ struct session {
     uint64_t contended_until_us; /* until then, its transactions go to their keyspace's lane */
     /* offset in `reply` after the last script that ran here as a transaction */
     uint64_t script_txn_reply_end;
+    struct failed_write failed_write;
     struct shard_hold hold;
     struct large_request large;
     struct session_budget budget;

@@ -144,6 +144,13 @@ void tls_keep(struct tls *t)
     t->in = buffer_slice(&t->kept);
 }
 
+size_t tls_unread_bytes(const struct tls *t)
+{
+    size_t decrypted = (size_t)SSL_pending(t->ssl);
+    bool partial_record = decrypted == 0 && SSL_has_pending(t->ssl);
+    return t->in.len + (partial_record ? TLS_RECORD_BYTES : decrypted);
+}
+
 void tls_feed_end(struct tls *t)
 {
     t->in_ended = true;

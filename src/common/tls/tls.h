@@ -39,6 +39,8 @@ void tls_feed_end(struct tls *tls); /* signals EOF from the network */
 int tls_handshake(struct tls *tls);
 /* Returns ST_AGAIN if more input is needed, ST_CLOSED if the peer has closed the connection. */
 int tls_read(struct tls *tls, void *to, size_t bytes, size_t *ret_bytes);
+/* An upper bound of the text in the input that was fed and not read yet. */
+size_t tls_unread_bytes(const struct tls *tls);
 /* Encrypts up to about bytes_max from iov. Returns the bytes consumed, or a negative status. */
 ssize_t tls_write(struct tls *tls, const struct iovec *iov, int count, size_t bytes_max);
 void tls_end(struct tls *tls); /* queues close_notify */

@@ -485,3 +485,8 @@ bool tls_port_binding(const struct loop_socket *socket, uint8_t *ret_binding)
     tls_binding(of_layer(socket->layer)->tls, ret_binding);
     return true;
 }
+
+size_t tls_port_unread_bytes(const struct loop_socket *socket)
+{
+    return socket->layer != NULL ? tls_unread_bytes(of_layer(socket->layer)->tls) : 0;
+}

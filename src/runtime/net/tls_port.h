@@ -81,3 +81,5 @@ void tls_port_dial(struct tls_port *port, struct loop_socket *socket, struct tls
 bool tls_port_binding(const struct loop_socket *socket, uint8_t *ret_binding);
 /* tls_peer_name() for a socket. Also returns false if it is plaintext. */
 bool tls_port_peer_name(const struct loop_socket *socket, char *ret_name);
+/* tls_unread_bytes() for a socket that has received data. Returns 0 if it is plaintext. */
+size_t tls_port_unread_bytes(const struct loop_socket *socket);

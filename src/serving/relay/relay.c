@@ -183,7 +183,8 @@ void relay_item_add(struct relay *y, const struct call *c, const struct slice *a
                  machine_is_recent(c->command, argv, argc)))
         head.lane = relay_needs_lane(y->gather.session, c);
     else if (unlikely(c->command->flags & CMD_STRONG))
-        head.lane = makes_large_string(y->gather.front, c);
+        head.lane = makes_large_string(y->gather.front, c) ||
+                    relay_leader_computes(y->gather.front->reach, c->command);
     if (unlikely(head.request.number > 0)) {
         head.first_try = y->gather.session->block != NULL;
         head.lane |= admit_size_is_full(c);
@@ -484,6 +485,8 @@ enum verdict relay_txn(struct session *s, struct call *c)
         if (gather_first(s) || session_budget_delays(s, key_bytes + txn_expected_bytes(s->front)))
             return VERDICT_PARKED;
         c->reply = &s->reply;
+        if (relay_push_refused(s, c)) /* what was gathered may have failed at once */
+            return VERDICT_DONE;
     }
     if (unlikely((uint64_t)c->key_count > weight_keys_max(c->node))) {
         char text[REFUSAL_EXEC_BYTES];
@@ -541,7 +544,7 @@ enum verdict relay_data(struct session *s, struct call *c)
         return VERDICT_DONE;
     if (unlikely(machine_way_of(c->command) == MACHINE_BY_LANE ||
                  machine_is_recent(c->command, c->argv, c->argc)) &&
-        !relay_members_know(s, c))
+        (!relay_members_know(s, c) || relay_push_refused(s, c)))
         return VERDICT_DONE;
     if (one && !asks && read_here(s, c))
         return VERDICT_DONE;

@@ -4,9 +4,15 @@
 #include "base/planted.h"
 #include "command/atomic/multi.h"
 #include "relay/relay_private.h"
+#include "route/lane/lane_request.h"
 #include "route/types_switch.h"
 #include "types/dump.h"
 #include "wire/version.h"
+
+bool relay_leader_computes(const struct reach *r, const struct command *cmd)
+{
+    return lane_request_floats(cmd) && (r->features >> WIRE_FEATURE_LANE & 1);
+}
 
 /* Whether the command can't be a plain log entry. A command that older builds know stays one while
  * no collection can exist. If this node's view is out of date, the entry gets MACHINE_TYPED. */
@@ -16,7 +22,7 @@ static bool is_no_entry(const struct reach *r, const struct command *cmd, const 
     if (cmd->does == DO_object_encoding) /* see call_redis_74() */
         return settings_redis_74(r->front->settings) && types_on(r);
     if (way != MACHINE_BY_ENTRY_ON_STRINGS)
-        return way == MACHINE_BY_LANE;
+        return way == MACHINE_BY_LANE || relay_leader_computes(r, cmd);
     return types_on(r) || (cmd->does == DO_restore && dump_needs_types(argv[3]) && types_known(r));
 }
 

@@ -10,7 +10,7 @@
  *   relay_spread.c   transactions that go to their keyspace's lane
  *   relay_request.c  SESSION and REQ
  *   relay_quorum.c   what is different in keyspaces of MODE QUORUM
- *   relay_pushes.c   which writes a push waits for
+ *   relay_pushes.c   which writes a push waits for, and when it is refused
  *   relay_timing.c   what commands took */
 #pragma once
 
@@ -68,6 +68,7 @@ struct relay {
     uint64_t expected_bytes; /* of its replies, by the recent ones of its commands */
     unsigned needed;         /* while the route is paused: the items up to the next reply's last */
     uint64_t begin_us;       /* it was sent on */
+    bool exec_writes;        /* its command is an EXEC that may write */
     bool paused;             /* its route has */
     bool numbered;           /* it has a REQ, or was rerouted and may have a repeated try */
 };
@@ -136,6 +137,7 @@ void relay_spread_add(struct relay *y, struct slice bytes, const struct caller *
 /* Whether a lane may run the scripts of the EXEC at hand. Then *caller is for its head. */
 bool relay_scripts_fit_lane(const struct session *s, const struct call *c, struct buffer *caller);
 bool relay_needs_lane(const struct session *s, const struct call *c); /* of one partition */
+bool relay_leader_computes(const struct reach *r, const struct command *cmd);
 bool relay_exec_needs_lane(const struct session *s);
 /* Whether the builds of all members have the command, or those of the EXEC; else it is answered. */
 bool relay_members_know(struct session *s, struct call *c);
@@ -146,6 +148,10 @@ void relay_restore(struct call *c, const struct lost *lost);   /* CONFLICTS REST
 bool relay_token(struct relay *y, const struct relay_answer *answer, struct reply *reply);
 /* Before the relay's route is sent: marks its pushes, and the writes that they wait for. */
 void relay_mark_pushes(struct relay *y);
+/* Call after writing an error reply. If that is a failed write's, later pushes are refused. */
+void relay_note_failure(struct relay *y, const struct gather_command *command);
+/* Whether the command is such a push, or an EXEC with one. Then it is answered. */
+bool relay_push_refused(const struct session *s, struct call *c);
 
 /* --- relay_functions.c --- */
 

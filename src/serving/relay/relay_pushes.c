@@ -1,11 +1,19 @@
-/* Which commands of a pipeline its pushes wait for (route/push_order.h). */
+/* Which commands of a pipeline its pushes wait for, and which failures refuse them
+ * (route/push_order.h). */
 #include "base/planted.h"
+#include "command/atomic/multi.h"
 #include "relay/relay_private.h"
+#include "relay/relay_txns.h"
 #include "route/push_order.h"
 
 static bool is_push(const struct gather_command *command)
 {
     return !command->at_home && (command->command->flags & CMD_PUSH) != 0;
+}
+
+static bool may_write(const struct command *cmd)
+{
+    return (cmd->flags & CMD_WRITE) || (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
 }
 
 static const struct relay_answer *answer_of(const struct relay *y,
@@ -32,7 +40,7 @@ void relay_mark_pushes(struct relay *y)
     while (end > 0 && !is_push(&all[end - 1]))
         end--;
     for (size_t i = 0; i < end && !PLANTED(push_overtakes); i++) {
-        if (all[i].at_home || !(all[i].command->flags & CMD_WRITE))
+        if (all[i].at_home || !may_write(all[i].command))
             continue;
         const struct relay_answer *answer = answer_of(y, &all[i]);
         bool awaited = !is_push(&all[i]) && !is_pushed_to(y, answer);
@@ -40,4 +48,41 @@ void relay_mark_pushes(struct relay *y)
             push_order_set(y->route, n, awaited, awaits && is_push(&all[i]));
         awaits |= awaited;
     }
+}
+
+/* Whether the error is the command's own, as -WRONGTYPE is. */
+static bool was_carried_out(const struct relay *y, const struct relay_answer *answer)
+{
+    if (answer->merge == RELAY_SHARED)
+        return relay_txns_carried_out(y);
+    if (answer->merge == RELAY_TXN)
+        return txn_outcome(y->txn) == TXN_DONE;
+    for (unsigned n = answer->item; n < answer->item + answer->items; n++)
+        if (route_outcome(y->route, n) != ROUTE_DONE)
+            return false;
+    return true;
+}
+
+void relay_note_failure(struct relay *y, const struct gather_command *command)
+{
+    struct session *s = y->gather.session;
+    const struct relay_answer *answer = answer_of(y, command);
+    if (s->block != NULL || PLANTED(push_follows_failure)) /* a blocking pop may try again */
+        return;
+    if ((y->exec_writes || may_write(command->command)) && !is_push(command) &&
+        !was_carried_out(y, answer) && !is_pushed_to(y, answer))
+        failed_write_note(s);
+}
+
+bool relay_push_refused(const struct session *s, struct call *c)
+{
+    if (likely(!s->failed_write.precedes))
+        return false;
+    const struct slice *argv;
+    const struct command *cmd = c->command;
+    for (int i = 0; cmd != NULL && !(cmd->flags & CMD_PUSH); i++)
+        cmd = multi_queued(s, i, &argv);
+    if (cmd != NULL)
+        reply_error(c, PUSH_ORDER_TEXT);
+    return cmd != NULL;
 }

@@ -283,8 +283,10 @@ bool relay_reply(struct gather *g, const struct gather_command *command)
     stats->calls++;
     stats->failed += failed;
     metrics_add(&metrics->error_replies, failed);
-    if (unlikely(failed))
+    if (unlikely(failed)) {
         relay_failed(y, command, errors_said(&s->reply, mark));
+        relay_note_failure(y, command);
+    }
     metrics_add(&metrics->commands_processed, 1);
     return true;
 }

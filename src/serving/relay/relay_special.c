@@ -157,11 +157,12 @@ enum verdict relay_exec(struct session *s, struct call *c)
     }
     if (place == MULTI_GROUPS && session_budget_delays(s, s->front->reach->txn_bytes))
         return VERDICT_PARKED;
-    if (!relay_may_ask(s, c) || !relay_members_know(s, c)) {
+    if (!relay_may_ask(s, c) || !relay_members_know(s, c) || relay_push_refused(s, c)) {
         multi_discard(s);
         return VERDICT_DONE;
     }
     keep_loaded_texts(s);
+    relay_get(s)->exec_writes = multi_writes(s);
     if (place == MULTI_GROUPS || (multi_has_scripts(s) && !relay_scripts_fit_lane(s, c, &caller)))
         return exec_txn(s, c);
     if (multi_has_scripts(s) && !relay_lane_may_run(s, c))
@@ -198,7 +199,8 @@ static enum verdict inner_gather(struct session *s, struct call *c, struct call 
 {
     if (!relay_may_ask(s, c) || !relay_fits(s, c))
         return VERDICT_DONE;
-    if (!relay_quorum_admits(s, inner, relay_dbs(s, inner)) || !relay_members_know(s, inner)) {
+    if (!relay_quorum_admits(s, inner, relay_dbs(s, inner)) || !relay_members_know(s, inner) ||
+        relay_push_refused(s, inner)) {
         c->errors++;
         return VERDICT_DONE;
     }

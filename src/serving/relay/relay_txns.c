@@ -32,10 +32,12 @@ struct relay_txns {
     struct relay *relay;
     struct env_timer timer; /* during CLIENT PAUSE */
     uint64_t keys, argument_bytes, counted_bytes;
-    unsigned next;         /* the request whose reply comes next */
-    unsigned first, end;   /* the requests of the attempt */
-    unsigned most;         /* in an attempt */
-    bool avoids_lane;      /* the lane has failed them */
+    unsigned next;       /* the request whose reply comes next */
+    unsigned first, end; /* the requests of the attempt */
+    unsigned most;       /* in an attempt */
+    bool avoids_lane;    /* the lane has failed them */
+    bool awaited; /* one is no push, so a push must see its outcome first (route/push_order.h) */
+    bool carried_out;      /* the request that `reply` is for */
     struct reader results; /* of a shared y->txn, from `next` on */
     struct slice reply;
     struct buffer refusal; /* if not empty, the reply of all that are left */
@@ -88,7 +90,7 @@ bool relay_txns_join(struct session *s, const struct call *c)
 {
     const struct relay_txns *t = s->gather != NULL ? relay_get(s)->txns : NULL;
     return t != NULL && !s->gather->full && t->kind == kind_of(s, c) && has_room(t, c) &&
-           relay_may_spread(s, c);
+           !(t->awaited && (c->command->flags & CMD_PUSH)) && relay_may_spread(s, c);
 }
 
 enum verdict relay_txns_add(struct relay *y, const struct call *c, struct buffer *bytes)
@@ -107,6 +109,7 @@ enum verdict relay_txns_add(struct relay *y, const struct call *c, struct buffer
     bool shares = t->kind != KIND_ALONE && has_room(t, c);
     if (shares && t->kind == KIND_WRITES)
         relay_note_crowd(s);
+    t->awaited |= !(c->command->flags & CMD_PUSH);
     t->keys += (unsigned)c->key_count;
     t->argument_bytes += shares ? argument_bytes(c) : 0;
     budget_count(&c->node->large.budget, BUDGET_HELD, &t->counted_bytes, t->argument_bytes);
@@ -319,6 +322,7 @@ static bool take_result(struct relay *y)
     }
     t->reply = reader_bytes(&t->results);
     CHECK(machine_result(&t->reply, &outcome) == 0);
+    t->carried_out = outcome == MACHINE_DONE;
     return true;
 }
 
@@ -340,6 +344,7 @@ bool relay_txns_answer(struct relay *y, unsigned n, struct relay_answer *answer)
 {
     struct relay_txns *t = y->txns;
     t->next = n;
+    t->carried_out = false;
     if (t->refusal.len > 0) {
         *answer = (struct relay_answer){.merge = RELAY_SHARED, .exec = answer->exec};
         t->reply = buffer_slice(&t->refusal);
@@ -367,4 +372,9 @@ struct slice relay_txns_request(const struct relay *y)
 struct slice relay_txns_reply(const struct relay *y)
 {
     return y->txns->reply;
+}
+
+bool relay_txns_carried_out(const struct relay *y)
+{
+    return y->txns->carried_out;
 }

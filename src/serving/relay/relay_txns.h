@@ -30,4 +30,6 @@ bool relay_txns_answer(struct relay *y, unsigned n, struct relay_answer *answer)
 /* The request and the reply of the last such answer, if it is RELAY_SHARED. */
 struct slice relay_txns_request(const struct relay *y);
 struct slice relay_txns_reply(const struct relay *y);
+/* Whether relay_txns_reply() comes from the command itself. */
+bool relay_txns_carried_out(const struct relay *y);
 void relay_txns_free(struct relay *y);

@@ -13,9 +13,7 @@ void push_order_set(struct route *r, unsigned item, bool awaited, bool follows)
 static void refuse(struct route *r, struct route_item *push)
 {
     push->follows = false;
-    route_item_refuse(r, push,
-                      "-TRYAGAIN an earlier write of this pipeline failed or is uncertain: this "
-                      "command depends on it, and was not carried out\r\n");
+    route_item_refuse(r, push, "-" PUSH_ORDER_TEXT "\r\n");
 }
 
 /* A write that is rerouted takes its pushes along. */

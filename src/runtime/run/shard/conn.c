@@ -191,6 +191,15 @@ static bool host_has_room(void *host)
     return false;
 }
 
+static uint64_t host_unread_bytes(void *host)
+{
+    const struct loop_socket *socket = &((struct conn *)host)->socket;
+    int queued = 0;
+    if (ioctl(socket->fd, SIOCINQ, &queued) < 0)
+        queued = 0;
+    return (uint64_t)queued + (socket->held - socket->taken) + tls_port_unread_bytes(socket);
+}
+
 static const struct session_host_ops host_ops = {
     .wake = host_wake,
     .close = host_close,
@@ -199,6 +208,7 @@ static const struct session_host_ops host_ops = {
     .gone = peer_has_closed,
     .output = host_output,
     .has_room = host_has_room,
+    .unread_bytes = host_unread_bytes,
 };
 
 /* --- input --- */

@@ -403,7 +403,7 @@ static bool may_be_entry(const struct run *run)
     struct typed_keys typed = {.group = run->batch->group};
     if (!q->opened.lane)
         return true;
-    if (q->way == MACHINE_BY_LANE || q->scripts)
+    if (q->way == MACHINE_BY_LANE || q->scripts || q->floats)
         return false;
     if (q->way == MACHINE_BY_ENTRY)
         return true;
@@ -506,6 +506,8 @@ static void run_request(struct run *run, struct buffer *result)
         stop(run, LANE_NO_TYPES);
     else if (run->remembers && !b->types && may_be_entry(run))
         stop(run, LANE_AS_ENTRY); /* do not switch TYPES on just for a numbered request */
+    else if (run->remembers && !b->types && run->request->floats)
+        stop(run, LANE_LEAVES); /* a transaction needs no TYPES either */
     else if ((run->rows.typed || run->remembers || b->history) && !b->types)
         stop(run, LANE_NO_TYPES);
     if (!run->rows.missed)

@@ -50,12 +50,13 @@ static bool take_commands(struct machine *m, struct lane_request *q)
         if (!machine_next_condition(&r, &condition) ||
             !machine_key_in(m, NULL, o, condition.db, condition.key, &key))
             return false;
-    q->scripts = false;
+    q->scripts = q->floats = false;
     q->way = MACHINE_BY_ENTRY;
     for (uint32_t n = 0; n < o->commands; n++) {
         if (!machine_next_item(m, NULL, o, &r, &q->item) || q->item.db != q->db)
             return false;
         q->scripts |= (q->item.command->flags & CMD_SCRIPT) != 0;
+        q->floats |= lane_request_floats(q->item.command);
         if (machine_way_of(q->item.command) > q->way)
             q->way = machine_way_of(q->item.command);
         if ((q->item.command->does == DO_restore && dump_needs_types(q->item.argv[3])) ||

@@ -26,6 +26,7 @@ struct lane_request {
     struct slice command;     /* the bytes of its conditions and commands */
     enum machine_way way;
     bool scripts; /* at least one command is a script */
+    bool floats;  /* at least one is lane_request_floats() */
     unsigned db;
     uint32_t keyspace, incarnation;
     uint64_t users_epoch, libraries_epoch;
@@ -36,6 +37,14 @@ struct lane_request {
 static inline bool lane_request_needed(struct slice bytes)
 {
     return bytes.len >= 4 && ((bytes.data[3] & MACHINE_LANE) || bytes.data[1] == MACHINE_SCRIPT);
+}
+
+/* Whether the command is one that an entry may hold, but computes in `long double`. That type
+ * differs between processors, so the leader computes it and logs the result. Replicas still apply
+ * the entries of older builds. */
+static inline bool lane_request_floats(const struct command *cmd)
+{
+    return cmd->does == DO_incrbyfloat;
 }
 
 /* Encodes machine_head.caller. The scripts of a NULL caller are unrestricted. */
