@@ -82,7 +82,7 @@ struct part { /* commands for one shard */
     bool holding;
     bool fetching; /* the fetch is being begun: it may end before that returns */
     bool slowed;
-    bool published; /* one of its scripts has */
+    bool published; /* a script of it has a message for subscribers */
 };
 
 struct shards {
@@ -592,7 +592,10 @@ static void part_run(struct part *part, struct front *f)
     shard_defer_end(f->shard);
     timing_end(f);
     f->timing.peer = NULL;
-    part->published |= metrics->pubsub_published != published;
+    if (unlikely(metrics->pubsub_published != published) && front_hands_out(f)) {
+        part->published = true;
+        part->gate = f->shard->turn;
+    }
     hurry_turn(part->of, f);
     if (result == ITEM_WAITS)
         return;
@@ -630,7 +633,7 @@ static bool part_post(struct part *part, struct front *from)
 {
     bool back = part->task.run == part_back;
     if (back && part->gate > from->shard->committed_turn) {
-        if (!part->of->hurried || (part->published && front_hands_out(from)))
+        if (!part->of->hurried || part->published)
             return false;
         part->unsynced_lsn = shard_settle(from->shard);
     }
