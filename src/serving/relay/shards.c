@@ -296,7 +296,7 @@ static enum verdict await_gathered(struct shards *w, const struct call *c)
 /* --- what is done with a command --- */
 
 /* Then the borrowed shard judges a write itself: by its own memory, and after its own upkeep. */
-static bool meets_pressure(const struct call *c, unsigned shard)
+static inline bool meets_pressure(const struct call *c, unsigned shard)
 {
     return (c->command->flags & (CMD_WRITE | CMD_SCRIPT)) &&
            (engine_pressure(c->shard->engine) > 0 ||
