@@ -425,19 +425,19 @@ static const char *write_fails(void)
     return NULL;
 }
 
-/* PING has the write sent by itself. */
+/* PING has the write sent without the push. SORT without STORE is no push. */
 static const char *write_of_earlier_route_fails(void)
 {
     struct client *producer = at(follower);
     WANT(lead_at(follower, "b"));
     net_block(rig.net, leader, follower);
-    say(producer, "HSET a f v\r\nPING\r\nRPUSH b job");
+    say(producer, "HSET a f v\r\nSORT b\r\nPING\r\nRPUSH b job");
     rig_run(&rig, 1000);
     process_die(rig.p[leader], PROCESS_KILL);
     WANT(gets(producer, "-UNCERTAIN ", 10000));
     rig_run(&rig, 100000);
     buffer_append_u8(&producer->out, 0);
-    WANT(strstr((const char *)producer->out.data, "+PONG\r\n-TRYAGAIN an earlier write") != NULL);
+    WANT(strstr((const char *)producer->out.data, "*0\r\n+PONG\r\n-TRYAGAIN an earlier") != NULL);
     WANT(gets(say(producer, "RPUSH b job"), ":1\r\n", 1000));
     return NULL;
 }

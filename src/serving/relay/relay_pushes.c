@@ -11,6 +11,12 @@ static bool is_push(const struct gather_command *command)
     return !command->at_home && (command->command->flags & CMD_PUSH) != 0;
 }
 
+/* Whether the push is a SORT or GEORADIUS without STORE. */
+static bool only_reads(const struct command *push, bool one_key)
+{
+    return (push->flags & CMD_MOVABLE) && one_key;
+}
+
 static bool may_write(const struct command *cmd)
 {
     return (cmd->flags & CMD_WRITE) || (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
@@ -44,8 +50,9 @@ void relay_mark_pushes(struct relay *y)
             continue;
         const struct relay_answer *answer = answer_of(y, &all[i]);
         bool awaited = !is_push(&all[i]) && !is_pushed_to(y, answer);
+        bool adds = is_push(&all[i]) && !only_reads(all[i].command, answer->key_hash != 0);
         for (unsigned n = answer->item; n < answer->item + answer->items; n++)
-            push_order_set(y->route, n, awaited, awaits && is_push(&all[i]));
+            push_order_set(y->route, n, awaited, awaits && adds);
         awaits |= awaited;
     }
 }
@@ -74,15 +81,25 @@ void relay_note_failure(struct relay *y, const struct gather_command *command)
         failed_write_note(s);
 }
 
+static void find_push(void *found, const struct command *cmd, const struct slice *argv, int argc,
+                      unsigned db)
+{
+    if (!(cmd->flags & CMD_PUSH))
+        return;
+    unsigned keys = 0;
+    command_foreach_key (k, cmd, argv, argc)
+        keys++;
+    *(bool *)found |= !only_reads(cmd, keys == 1);
+}
+
 bool relay_push_refused(const struct session *s, struct call *c)
 {
     if (likely(!s->failed_write.precedes))
         return false;
-    const struct slice *argv;
-    const struct command *cmd = c->command;
-    for (int i = 0; cmd != NULL && !(cmd->flags & CMD_PUSH); i++)
-        cmd = multi_queued(s, i, &argv);
-    if (cmd != NULL)
+    bool found = false;
+    find_push(&found, c->command, c->argv, c->argc, c->db);
+    multi_each(s, find_push, &found);
+    if (found)
         reply_error(c, PUSH_ORDER_TEXT);
-    return cmd != NULL;
+    return found;
 }
