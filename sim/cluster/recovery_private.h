@@ -39,7 +39,9 @@ struct run {
     unsigned home;       /* its place */
     /* The home's owners come first, in random order. The first one is never damaged or absent. */
     unsigned node[NODES_MAX];
-    bool rots_log; /* the cluster log's state is never spared */
+    bool rots_log;      /* the cluster log's state is never spared */
+    bool moves, quorum; /* the workload is healing_moves; there is a keyspace q */
+    unsigned left;      /* nodes that are no members in the end */
     struct world_event tick;
     uint64_t ticks, commit[PLACES][LAG_TICKS];
     struct copies copies[NODES_MAX + 1][PLACES];

@@ -93,7 +93,7 @@ void recovery_tick(struct world_event *event)
 
 const char *recovery_unsettled(struct run *r)
 {
-    return cluster_sim_unsettled(&r->sim, r->scene->nodes);
+    return cluster_sim_unsettled(&r->sim, r->scene->nodes - r->left);
 }
 
 bool recovery_is_marked(struct run *r, unsigned node, unsigned place)

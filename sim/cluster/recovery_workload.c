@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "cluster/driver/cluster_inner.h"
 #include "sim/cluster/cluster_rows.h"
 #include "sim/cluster/recovery_private.h"
 #include "sim/world/tier.h"
@@ -150,13 +151,14 @@ static void rot(struct run *r, unsigned node, enum rot what)
                                          : NULL;
         bool has_donor = row != NULL ? ring_set_has_node(&row->owners, r->node[0])
                                      : recovery_replica(r, r->node[0], place, &status) != NULL;
-        bool certain = place == r->home || (place == PARTITIONS && r->rots_log);
+        bool certain = place == r->home || (place == PARTITIONS && r->rots_log) ||
+                       (r->moves && row != NULL && has_donor);
         spared[place] = !certain && (!has_donor || draw(r, 2) == 0);
         generations[place] =
             engine_partition(recovery_engine(h, place), (uint16_t)place)->generation;
     }
     evict(h);
-    if (what != ROT_KEYS || draw(r, 3) == 0)
+    if (what != ROT_KEYS || (!r->moves && draw(r, 3) == 0))
         process_die(h->p, PROCESS_KILL);
     for (unsigned place = 0; place < PLACES; place++) {
         char first[16], end[16];
@@ -428,6 +430,71 @@ static const struct scene SCENES[] = {
     {"one of three damaged, an older member", play_older, 3, 3, 1, false},
 };
 
+/* --- scenes with moves --- */
+
+/* Only damage that the other nodes have heard of can stop a move. */
+static void damage_known(struct run *r)
+{
+    damage(r, ROT_KEYS);
+    for (unsigned i = 1; i <= r->scene->damaged; i++)
+        tier_model_heal(process_tier_model(r->sim.p[r->node[i]]), true);
+    wait_ms(r, 150 + draw(r, 300));
+}
+
+static void play_leave(struct run *r)
+{
+    static const char *const leaves[] = {"LEAVE n1 FORCE\r\n", "LEAVE n2 FORCE\r\n",
+                                         "LEAVE n3 FORCE\r\n"};
+    if (r->quorum) { /* its replicas forbid the LEAVE */
+        order(r, "KEYSPACE ALTER q REPLICAS 2\r\n");
+        wait_until(r, "liveness", recovery_unsettled);
+    }
+    damage_known(r);
+    order(r, leaves[r->node[0] - 1]);
+    r->left = 1;
+    if (draw(r, 2) == 0) { /* a damaged node falls silent, and forgets its damage */
+        process_die(r->sim.p[r->node[1]], PROCESS_KILL);
+        wait_ms(r, 5000);
+    }
+    recover(r);
+}
+
+static void play_fewer(struct run *r)
+{
+    static const char *const alters[2][2] = {
+        {"KEYSPACE ALTER h REPLICAS 1 TOGETHER\r\n", "KEYSPACE ALTER h REPLICAS 2 TOGETHER\r\n"},
+        {"KEYSPACE ALTER q REPLICAS 1\r\n", "KEYSPACE ALTER q REPLICAS 2\r\n"}};
+    damage_known(r);
+    order(r, alters[r->quorum][draw(r, 2)]);
+    recover(r);
+}
+
+/* As if the cluster log's leader had not heard of the damage. */
+static void play_begun(struct run *r)
+{
+    damage_known(r);
+    if (failed(r))
+        return;
+    struct cluster_host *h = cluster_sim_life(&r->sim, r->node[0]);
+    uint8_t layer =
+        cluster_state_keyspace(h->shard->view->state, slice_str(r->quorum ? "q" : "h"))->layer;
+    unsigned place = slot_place(layer, r->home, PARTITIONS);
+    const struct cluster_command move = {
+        .code = CLUSTER_MOVE,
+        .move = {.layer = layer,
+                 .partition = (uint16_t)r->home,
+                 .epoch = cluster_view_row(h->shard->view, place)->epoch,
+                 .to = {.count = 2, .list = {r->node[1], r->node[2]}}}};
+    cluster_shard_propose(h->cluster->shards[h->shard->id], place, &move);
+    recover(r);
+}
+
+static const struct scene MOVE_SCENES[] = {
+    {"the whole copy's node leaves", play_leave, 3, 3, 2, false},
+    {"fewer replicas", play_fewer, 3, 3, 2, false},
+    {"a move that has begun", play_begun, 3, 3, 2, false},
+};
+
 /* --- the run --- */
 
 static void on_death(void *ctx, int st)
@@ -497,11 +564,13 @@ static const char *rows_differ(struct run *r)
     return cluster_rows_differ(&r->sim, recovery_writers_key, r->writers);
 }
 
-static void run(struct world *w, struct workload_counts *ret_counts)
+static void run_scene(struct world *w, bool moves, struct workload_counts *ret_counts)
 {
     struct run *r = mem_zalloc(sizeof(*r));
     const struct net_rates rates = {.delay_min_us = 100, .delay_mean_us = 500};
-    r->scene = &SCENES[world_seed(w) % ARRAY_SIZE(SCENES)];
+    r->moves = moves;
+    r->scene = moves ? &MOVE_SCENES[world_seed(w) % ARRAY_SIZE(MOVE_SCENES)]
+                     : &SCENES[world_seed(w) % ARRAY_SIZE(SCENES)];
     r->random = world_prng(w, "recovery workload", 0);
     r->copies_max = COPIES_MAX;
     r->sim = (struct cluster_sim){.world = w,
@@ -515,7 +584,8 @@ static void run(struct world *w, struct workload_counts *ret_counts)
                                   .commands = true};
     r->sim.shards = 1u << draw(r, 3);
     /* A quorum keyspace may lose writes in a power cut without fsync always. */
-    bool quorum = r->scene->replicas == 3 && draw(r, 3) == 0;
+    bool quorum = moves ? world_seed(w) % 2 == 0 : r->scene->replicas == 3 && draw(r, 3) == 0;
+    r->quorum = quorum;
     r->sim.sync_always = quorum ? r->scene->crashes : r->scene->nodes > 2 && draw(r, 4) == 0;
     world_trace(w, 0, "recovery", {"shards", r->sim.shards}, {"quorum", quorum},
                 {"sync_always", r->sim.sync_always});
@@ -545,6 +615,23 @@ static void run(struct world *w, struct workload_counts *ret_counts)
     net_free(r->sim.net);
     free(r);
 }
+
+static void run(struct world *w, struct workload_counts *ret_counts)
+{
+    run_scene(w, false, ret_counts);
+}
+
+static void run_moves(struct world *w, struct workload_counts *ret_counts)
+{
+    run_scene(w, true, ret_counts);
+}
+
+const struct workload workload_healing_moves = {
+    .name = "healing_moves",
+    .about = "moves keep the only whole copy until damaged replicas have healed",
+    .operations_min = 500,
+    .alone = run_moves,
+};
 
 const struct workload workload_recovery = {
     .name = "recovery",

@@ -19,3 +19,5 @@
 #include "sim/world/workload.h"
 
 extern const struct workload workload_recovery;
+/* The same with MOVE_SCENES: two of three replicas are damaged, and a move would drop the third. */
+extern const struct workload workload_healing_moves;

@@ -30,9 +30,10 @@ enum recovery_kind {
     RECOVERY_REPAIR,
     RECOVERY_SNAPSHOT,
     RECOVERY_LOG,
-    RECOVERY_HEALED,   /* `node` has lately got rid of damaged rows */
-    RECOVERY_NO_FLUSH, /* quorum replicas of `node` refuse writes: its flushes fail */
-    RECOVERY_ONE_COPY, /* `node` has damaged rows, and `other` is the only live owner without */
+    RECOVERY_HEALED,     /* `node` has lately got rid of damaged rows */
+    RECOVERY_NO_FLUSH,   /* quorum replicas of `node` refuse writes: its flushes fail */
+    RECOVERY_ONE_COPY,   /* `node` has damaged rows, and `other` is the only live owner without */
+    RECOVERY_MOVE_WAITS, /* a move would take the last whole copy from `node` */
     RECOVERY_KINDS
 };
 

@@ -118,8 +118,8 @@ bool tier_alarm_look(struct tier_alarm *a, struct tier *tier, bool flush_damaged
         a->advised_ms = now_ms;
         log_event(LOG_ERROR, "cold_tier_unwritable", "why=%s do=%s",
                   "the store is damaged beyond self-repair: nothing is flushed or rebuilt here",
-                  "check the disk. In a cluster follow torc status: stop this node, remove it, and "
-                  "start it with an empty data directory. Standalone, restore a backup");
+                  "check the disk, and keep the data directory. In a cluster follow torc status, "
+                  "which says whether this node can be replaced. Standalone, restore a backup");
     }
     pthread_mutex_lock(&a->lock);
     a->unwritable = unwritable;

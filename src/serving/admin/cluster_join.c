@@ -131,7 +131,7 @@ static bool is_on_its_way(const struct cluster_view *view, uint64_t id)
 
 static const char *const bars[] = {
     [CLUSTER_BAR_DATA] = "the node there has data of its own: empty its data directory, and JOIN "
-                         "again",
+                         "again. Export its keys first: no other node has them",
     [CLUSTER_BAR_PARTITIONS] = "the node there has another number of partitions: start it with the "
                                "cluster's --partitions and an empty data directory",
     [CLUSTER_BAR_NAME] = "the node there has the name of a member: start it with another --node-id "

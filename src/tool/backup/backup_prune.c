@@ -35,6 +35,10 @@ static int add_named(struct store *s, struct turn *turn, const char *name, struc
     if (st < 0)
         return st;
     st = backup_manifest_get(s, name, &why, &m);
+    if (st < 0 && st != ST_CORRUPT) /* the backup may be intact */
+        return failure_set(failure, st,
+                           "nothing was removed, as backup %s may need any page: %.300s", name,
+                           why.text);
     if (st < 0)
         return failure_set(failure, st,
                            "nothing was removed, as backup %s may need any page: %.300s Or delete "

@@ -45,6 +45,7 @@ static void free_half(struct cluster *c)
     cluster_view_unref(c->view);
     cluster_machine_free(c);
     buffer_free(&c->meta);
+    recovery_list_free(&c->held);
     free(c->known);
     free(c);
 }
@@ -171,13 +172,14 @@ static enum cluster_bar bar_of(const struct cluster *c, const struct cluster_sta
         return CLUSTER_BAR_NONE;
     if (ring_map_removed(map, k->peer.node))
         return CLUSTER_BAR_REMOVED;
+    bool data = m->cluster == 0 && m->has_data; /* the next two bars ask for an empty directory */
     if (is_member_name(state, m->name))
-        return CLUSTER_BAR_NAME;
+        return data ? CLUSTER_BAR_DATA : CLUSTER_BAR_NAME;
     if (m->cluster == 0 && m->partitions != c->shard->node->partitions)
-        return CLUSTER_BAR_PARTITIONS;
+        return data ? CLUSTER_BAR_DATA : CLUSTER_BAR_PARTITIONS;
     if (m->cluster == 0 && cluster_redis_mode_member(state, cluster_one_redis(m->features)) == NULL)
         return CLUSTER_BAR_REDIS_MODE;
-    return m->cluster == 0 && m->has_data && m->looked ? CLUSTER_BAR_DATA : CLUSTER_BAR_NONE;
+    return data && m->looked ? CLUSTER_BAR_DATA : CLUSTER_BAR_NONE;
 }
 
 static void view_peers(const struct cluster *c, struct cluster_view *v)
@@ -236,7 +238,8 @@ static const char name_taken[] =
 /* The log refuses to take it in, again and again, and can't tell it. */
 static void look_name(struct cluster *c, const struct cluster_state *state)
 {
-    bool taken = !cluster_former(c) && cluster_state_member(state, c->options.self) == NULL &&
+    bool taken = cluster_state_id(state) == c->id &&
+                 cluster_state_member(state, c->options.self) == NULL &&
                  is_member_name(state, c->options.name);
     if (taken && c->said == NULL) {
         c->said = name_taken;
@@ -280,7 +283,7 @@ static void view_make(struct cluster *c)
     if (v->trouble == NULL && !v->removed && c->removed_by != 0)
         v->trouble = "a member says that this node was removed from the cluster: if so, empty its "
                      "data directory to join again";
-    if (v->trouble == NULL && !v->removed && c->apart != NULL &&
+    if ((v->trouble == NULL || v->trouble == cluster_awaited) && !v->removed && c->apart != NULL &&
         c->shard->now_us - c->apart_us < CLUSTER_APART_US) {
         v->trouble = c->apart;
         v->trouble_at = c->apart_at;

@@ -354,7 +354,7 @@ static void decide(struct cluster *c)
         if (l.cluster != 0)
             part(c); /* gossip has taken it to be of that one */
         found_alone(c);
-    } else if (l.cluster != 0 && l.partitions != c->shard->node->partitions)
+    } else if (l.cluster != 0 && !c->has_data && l.partitions != c->shard->node->partitions)
         obstacle(c, "the cluster has another number of partitions: give this node the same "
                     "--partitions, and an empty directory");
     else if ((l.cluster != 0 || (l.any && !c->found_wanted)) && !redis_mode_shared(c, l.cluster))
@@ -362,15 +362,15 @@ static void decide(struct cluster *c)
     else if (l.cluster != 0 && !c->has_data)
         join(c, l.cluster);
     else if (l.cluster != 0)
-        obstacle(c, "a cluster exists, but this node has data of its own: empty its data directory "
-                    "to join, or let the others join this one");
+        obstacle(c, "a cluster exists, but this node has data of its own: export its keys and "
+                    "empty its data directory to join, or let the others join this one");
     else if (c->found_wanted)
         found_alone(c);
     else if (c->options.expect > 1 || !l.any || l.unsure)
         return;
     else if (c->has_data && l.data)
         obstacle(c, "another node has data of its own, too: one of them needs an empty data "
-                    "directory to join");
+                    "directory to join. Export its keys first");
     else if (may_only_join(c) && !l.data && l.lowest_host == UINT64_MAX)
         obstacle(c, "no cluster exists yet, and replicas, read-quorum and write-quorum need expect "
                     "to bootstrap one: give all nodes the same --expect");
@@ -460,7 +460,7 @@ static const char *list_obstacle(const struct cluster *c, bool too_many)
             continue;
         if (k->meta.has_data)
             return "one of the peers has data of its own: run CLUSTER FOUND on it, so that the "
-                   "others join it, or empty its data directory";
+                   "others join it, or export its keys and empty its data directory";
         if (too_many || k->meta.expect != c->options.expect ||
             (c->seen != 0 && k->meta.seen != 0 && k->meta.seen != c->seen))
             return "the lists of peers differ: restart the nodes with the same addresses in "
@@ -469,19 +469,47 @@ static const char *list_obstacle(const struct cluster *c, bool too_many)
     return NULL;
 }
 
+static const char *name_of(const struct cluster *c, uint64_t node)
+{
+    return node == c->options.self ? c->options.name : cluster_known_node(c, node)->meta.name;
+}
+
+/* The cluster log admits a name only once, and places nothing before it has admitted all founders.
+ */
+static const char *name_obstacle(const struct cluster *c, const struct cluster_nodes *founders)
+{
+    const char *text = NULL;
+    for (unsigned i = 0; i < founders->count; i++) {
+        const char *name = name_of(c, founders->list[i]);
+        for (unsigned j = 0; j < i; j++) {
+            if (strcmp(name, name_of(c, founders->list[j])) != 0)
+                continue;
+            if (strcmp(name, c->options.name) == 0)
+                return "another node has this node's name: restart one of the two with another "
+                       "--node-id";
+            text = "two other nodes have the same name: restart one of them with another --node-id";
+        }
+    }
+    return text;
+}
+
 /* `seen` covers the list of peers: nodes whose lists only overlap could bootstrap two clusters. */
 static void expect(struct cluster *c)
 {
     struct cluster_nodes seen = {0};
     bool fits = founders_seen(c, &seen);
-    const char *otherwise = others_expect_otherwise(c);
+    const char *otherwise = others_expect_otherwise(c), *twice = name_obstacle(c, &seen);
     uint64_t founders = cluster_founders_hash(c, &seen);
-    c->seen = fits && seen.count == c->options.expect ? founders ^ c->options.list_hash : 0;
+    c->seen = fits && twice == NULL && seen.count == c->options.expect
+                  ? founders ^ c->options.list_hash
+                  : 0;
     if (list_obstacle(c, !fits) != NULL)
         obstacle(c, list_obstacle(c, !fits));
     else if (!fits)
         obstacle(c,
                  "more nodes than expected want to bootstrap a cluster together: stop one of them");
+    else if (twice != NULL)
+        obstacle(c, twice);
     else if (c->seen == 0 && otherwise != NULL)
         obstacle(c, otherwise);
     else if (c->seen == 0)

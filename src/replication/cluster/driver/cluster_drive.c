@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
+#include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/state/cluster_homes.h"
 #include "cluster/state/cluster_libraries.h"
@@ -547,6 +548,20 @@ static bool votes_may_move(const struct cluster *c, const struct group *g)
     return true;
 }
 
+static uint64_t keeper(void *ctx, unsigned place, const struct ring_set *to)
+{
+    struct cluster *c = ctx;
+    struct recovery_note note = {.kind = RECOVERY_MOVE_WAITS, .partitions = 1, .first = place};
+    if (cluster_state_id(c->shard->view->state) != c->id) /* the shard's view is a turn behind */
+        return 0;
+    note.node = cluster_heal_keeper(c->shard, place, to);
+    if (note.node != 0) {
+        recovery_list_add(&c->held, &note);
+        cluster_heal_recheck(c->shard, place);
+    }
+    return note.node;
+}
+
 static void drive(struct cluster *c, struct group *g, bool voters_in_force)
 {
     BUFFER_AUTO struct buffer command = {0};
@@ -568,12 +583,17 @@ static void drive(struct cluster *c, struct group *g, bool voters_in_force)
         .moves_per_node = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES_PER_NODE),
         .moves = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES),
         .keep_votes = !voters_in_force || !votes_may_move(c, g),
+        .keeper = keeper,
+        .ctx = c,
     };
     node = members_next(c, &command);
     if (node == 0)
         node = dead_next(c, &command);
-    bool again = c->idle_epoch != c->newest_epoch || (c->idle_kept_votes && !limits.keep_votes);
+    bool again = c->idle_epoch != c->newest_epoch || (c->idle_kept_votes && !limits.keep_votes) ||
+                 (c->held.count > 0 && c->shard->now_us >= c->planned_us + AGAIN_US);
     if (node == 0 && again) {
+        recovery_list_free(&c->held);
+        c->planned_us = c->shard->now_us;
         bool idle = !cluster_next_move(s, &limits, &command);
         c->idle_epoch = idle ? c->newest_epoch : 0;
         c->idle_kept_votes = idle && limits.keep_votes;

@@ -2,8 +2,10 @@
 
 #include "base/bytes.h"
 #include "base/logger.h"
+#include "base/planted.h"
 #include "base/reader.h"
 #include "cluster/state/cluster_private.h"
+#include "cluster/status/cluster_health.h"
 #include "cluster/view/cluster_look.h"
 #include "group/group_copy.h"
 #include "group/group_heal.h"
@@ -13,10 +15,11 @@
 #include "store/tier_damage.h"
 #include "wire/version.h"
 
-enum { DAMAGED = 2, SOUND = 3, BEHIND = 5, OUTDATED = 6, BACKLOG = 7 };
+enum { DAMAGED = 2, SOUND = 3, BEHIND = 5, OUTDATED = 6, BACKLOG = 7, REREAD = 8 };
 #define BODY_BYTES 11
 #define STEP_US    500000   /* between two messages, handovers or proposals for a partition */
 #define VALID_US   3000000  /* of a message */
+#define DOUBT_US   60000000 /* for a live owner to find its damage again */
 #define LEAD_US    30000000 /* of each leader, while all replicas may be damaged */
 #define BLOCKED_US 3000000  /* the same for one that can't apply the next entry */
 #define LEAVE_US   10000000 /* until a move that has not begun is taken back */
@@ -43,22 +46,26 @@ static bool knows_repair(const struct shard *s, uint64_t node)
     return m != NULL && (m->features >> WIRE_FEATURE_REPAIR & 1);
 }
 
-/* Returns the node's position among the owners, or -1. */
-static int owner_at(const struct shard *s, unsigned place, uint64_t node)
+static bool is_owner(const struct shard *s, unsigned place, uint64_t node)
 {
     const struct ring_row row = row_of(s, place);
-    for (unsigned i = 0; i < row.owners.count; i++)
-        if (row.owners.list[i].node == node)
-            return (int)i;
-    return -1;
+    return ring_set_has_node(&row.owners, node);
 }
 
-/* Returns NULL if nothing was heard of that other owner. A move changes the owners' positions. */
-static const struct node_said *said_of(const struct shard *s, unsigned place, uint64_t node)
+static struct node_said *said_find(const struct shard *s, unsigned place, uint64_t node)
 {
-    int at = node != s->view->self ? owner_at(s, place, node) : -1;
-    const struct node_said *said = at >= 0 ? &s->node->parts[place].heal.said[at] : NULL;
-    return said != NULL && DAMAGE_GET(said->node) == node ? said : NULL;
+    struct node_said *said = s->node->parts[place].heal.said;
+    for (unsigned i = 0; i < RING_REPLICAS_MAX; i++)
+        if (DAMAGE_GET(said[i].node) == node)
+            return &said[i];
+    return NULL;
+}
+
+/* Returns NULL if nothing was heard of that other owner. */
+static struct node_said *said_of(const struct shard *s, unsigned place, uint64_t node)
+{
+    struct node_said *said = node != s->view->self ? said_find(s, place, node) : NULL;
+    return said != NULL && is_owner(s, place, node) ? said : NULL;
 }
 
 bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node)
@@ -79,14 +86,19 @@ bool cluster_heal_has_backlog(const struct shard *s, unsigned place, uint64_t no
     return said != NULL && is_recent(s, DAMAGE_GET(said->backlog_us));
 }
 
-/* A BACKLOG takes back nothing that was said of the same node. */
+/* A BACKLOG takes back nothing that was said of the same node. A quorum replica is no owner at the
+ * moment when it has healed. */
 static void note(const struct shard *s, unsigned place, uint64_t node, uint8_t what)
 {
     CHECK(place < s->node->places);
-    int at = owner_at(s, place, node);
-    if (at < 0)
+    struct node_said *said = said_find(s, place, node), *all = s->node->parts[place].heal.said;
+    if (!is_owner(s, place, node) && (said == NULL || what != BEHIND))
         return;
-    struct node_said *said = &s->node->parts[place].heal.said[at];
+    for (unsigned i = 0; said == NULL && i < RING_REPLICAS_MAX; i++)
+        if (!is_owner(s, place, DAMAGE_GET(all[i].node)))
+            said = &all[i];
+    if (said == NULL) /* two shards have noted one node at once */
+        return;
     if (what != BACKLOG || DAMAGE_GET(said->node) != node) {
         DAMAGE_SET(said->damaged_us, what == DAMAGED ? s->now_us : 0);
         DAMAGE_SET(said->unfit_us, what != BACKLOG ? s->now_us : 0);
@@ -108,10 +120,11 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
     struct node_heal *heal = &s->node->parts[place].heal;
     if (what == DAMAGED || what == BEHIND || what == BACKLOG)
         note(s, place, from, what);
-    if (what == DAMAGED && (cluster_view_quorum(s->view, place) || !knows_repair(s, from))) {
+    bool asks = what == DAMAGED && (cluster_view_quorum(s->view, place) || !knows_repair(s, from));
+    if ((asks || what == REREAD) && is_owner(s, place, s->view->self)) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
-    } else if (what == OUTDATED && owner_at(s, place, from) >= 0) {
+    } else if (what == OUTDATED && is_owner(s, place, from)) {
         note(s, place, detail, DAMAGED);
     } else if (what == SOUND) {
         DAMAGE_SET(heal->sound_node, from);
@@ -120,17 +133,27 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
     }
 }
 
-static void tell(const struct shard *s, uint8_t what, unsigned place, const struct ring_row *row,
-                 uint64_t detail)
+static void tell_node(const struct shard *s, uint8_t what, unsigned place, uint64_t node,
+                      uint64_t detail)
 {
     uint8_t body[BODY_BYTES] = {what};
     struct raft_message m = {.code = MESSAGE_CLUSTER_SIZES, .group = s->node->partitions};
     bytes_put_u16(body + 1, (uint16_t)place);
     bytes_put_u64(body + 3, detail);
     m.cluster_sizes.body = slice_make(body, sizeof(body));
+    if (node != s->view->self)
+        groups_tell(s->node->groups[s->id], node, &m);
+}
+
+static void tell(const struct shard *s, uint8_t what, unsigned place, const struct ring_row *row,
+                 uint64_t detail)
+{
+    const struct ring_set voters = row_of(s, s->node->partitions).owners;
     for (unsigned i = 0; i < row->owners.count; i++)
-        if (row->owners.list[i].node != s->view->self)
-            groups_tell(s->node->groups[s->id], row->owners.list[i].node, &m);
+        tell_node(s, what, place, row->owners.list[i].node, detail);
+    for (unsigned i = 0; what != SOUND && what != BACKLOG && i < voters.count; i++)
+        if (!ring_set_has_node(&row->owners, voters.list[i].node))
+            tell_node(s, what, place, voters.list[i].node, detail);
 }
 
 void cluster_heal_tell_backlog(const struct shard *s, unsigned place)
@@ -156,6 +179,78 @@ static bool takes_part(const struct shard *s, unsigned place, const struct ring_
                !replica_lacks(quorum_replica(q));
     return g != NULL && group_leader_node(g) != 0 && raft_config_votes(group_config(g), own) &&
            row->owners.count > 2;
+}
+
+/* --- moves --- */
+
+static bool has_damage(const struct shard *s, unsigned place, uint64_t node)
+{
+    const struct cluster_facts f = {.view = s->view, .node = s->node};
+    const struct tier_damage *own = node == s->view->self ? s->node->damage : NULL;
+    return cluster_unwritable(&f, node) || cluster_heal_said(s, place, node) ||
+           (own != NULL && DAMAGE_GET(own->parts[place].below) != 0);
+}
+
+/* Whether the owner has stopped saying that it is damaged, and has not said that it has healed. */
+static bool is_in_doubt(const struct shard *s, unsigned place, uint64_t node)
+{
+    const struct node_said *said = said_of(s, place, node);
+    uint64_t us = said != NULL ? DAMAGE_GET(said->damaged_us) : 0;
+    return us != 0 && !is_recent(s, us) &&
+           (s->now_us < us + DOUBT_US || !cluster_look_live(s->view, node));
+}
+
+/* A new replica counts as whole, since no move ends before it has all rows. */
+uint64_t cluster_heal_keeper(const struct shard *s, unsigned place, const struct ring_set *to)
+{
+    CHECK(place < s->node->places);
+    bool any_damaged = false, quorum = cluster_view_quorum(s->view, place);
+    if ((PLANTED(move_drops_whole_copy) && !quorum) ||
+        (PLANTED(quorum_move_drops_whole_copy) && quorum))
+        return 0;
+    for (unsigned i = 0; i < to->count; i++) {
+        uint64_t node = to->list[i].node;
+        if (has_damage(s, place, node) || is_in_doubt(s, place, node))
+            any_damaged = true;
+        else if (cluster_look_live(s->view, node))
+            return 0;
+    }
+    const struct ring_row row = row_of(s, place);
+    uint64_t keeper = 0;
+    for (unsigned i = 0; any_damaged && i < row.owners.count; i++) {
+        uint64_t node = row.owners.list[i].node;
+        const struct ring_member *m = ring_map_member(cluster_state_map(s->view->state), node);
+        if (m == NULL || m->state == RING_REMOVING || ring_set_has_node(to, node) ||
+            has_damage(s, place, node))
+            continue;
+        keeper = node;
+        if (cluster_look_live(s->view, node) && !is_in_doubt(s, place, node))
+            break;
+    }
+    return keeper;
+}
+
+uint64_t cluster_heal_move_waits(const struct shard *s, unsigned place)
+{
+    const struct ring_row row = row_of(s, place);
+    if (row.stage == RING_SETTLED || row.stage == RING_CLEANUP || row.stage == RING_REBUILD)
+        return 0;
+    return cluster_heal_keeper(s, place, &row.other);
+}
+
+void cluster_heal_recheck(const struct shard *s, unsigned place)
+{
+    const struct ring_row row = row_of(s, place);
+    for (unsigned i = 0; i < row.owners.count; i++) {
+        uint64_t node = row.owners.list[i].node;
+        struct node_said *said = said_of(s, place, node);
+        if (said == NULL || !is_in_doubt(s, place, node))
+            continue;
+        if (cluster_look_live(s->view, node))
+            tell_node(s, REREAD, place, node, row.epoch);
+        else /* DOUBT_US counts from its return */
+            DAMAGE_SET(said->damaged_us, s->now_us - VALID_US);
+    }
 }
 
 /* --- quorum keyspaces --- */
@@ -276,6 +371,9 @@ static void step_damaged(struct cluster_shard *cs, unsigned place, const struct 
         return;
     }
     tell(s, DAMAGED, place, row, row->epoch);
+    if ((row->stage == RING_LEARN || row->stage == RING_WRITE_BOTH) &&
+        cluster_heal_move_waits(s, place) != 0)
+        cluster_shard_step(cs, place, row, RING_SETTLED);
     if (cluster_view_quorum(s->view, place))
         step_quorum(cs, place, row);
     else if (g != NULL && group_leads(g))
@@ -312,8 +410,11 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     if (damaged != heal->damaged)
         log_event(LOG_NOTICE, damaged ? "damaged_rows_found" : "damaged_rows_dropped",
                   "partition=%u", place);
-    if (heal->damaged && !damaged)
+    if (heal->damaged && !damaged) {
+        const struct ring_row healed = row_of(s, place);
         s->node->parts[place].recovery.healed_ms = s->now_ms;
+        tell(s, BEHIND, place, &healed, healed.epoch);
+    }
     heal->damaged = damaged;
     uint32_t check =
         asked && !damaged ? engine_partition(s->engine, (uint16_t)place)->generation + 1 : 0;

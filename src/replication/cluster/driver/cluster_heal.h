@@ -16,6 +16,12 @@
  *
  * Builds without WIRE_FEATURE_REPAIR heal Raft groups by the move too, so they get that answer.
  *
+ * No move gives up the last whole copy. The cluster log's voters also hear of damage, so that
+ * its leader plans no such move. One that has begun goes no further, and a damaged replica takes it
+ * back, which frees the row for the moves that heal. A restart hides damage, so an owner that falls
+ * silent without having said BEHIND stays in doubt for a while, and is asked to REREAD its rows.
+ * Not guaranteed: damage that is found later than that, or after the members have changed.
+ *
  * A whole replica says BACKLOG while it has much to apply (group/group_backlog.h). Leader
  * balancing then skips it, but a leader that must hand over may still choose it.
  *
@@ -23,6 +29,7 @@
  * ignore:
  *
  *   u8 2 DAMAGED, 3 SOUND, 5 BEHIND, 7 BACKLOG | u16 place | u64 epoch of its row; little endian
+ *   u8 8 REREAD                                | the same
  *   u8 6 OUTDATED                              | u16 place | u64 the owner's node */
 #pragma once
 
@@ -35,6 +42,13 @@ bool cluster_heal_said(const struct shard *s, unsigned place, uint64_t node);
 bool cluster_heal_unfit(const struct shard *s, unsigned place, uint64_t node); /* or behind */
 void cluster_heal_tell_backlog(const struct shard *s, unsigned place);
 bool cluster_heal_has_backlog(const struct shard *s, unsigned place, uint64_t node);
+/* Returns an owner that has to stay, because `to` has damaged replicas and no live whole one; else
+ * 0. That is never a damaged owner, nor one that is being removed. */
+uint64_t cluster_heal_keeper(const struct shard *s, unsigned place, const struct ring_set *to);
+/* The same for the move that is under way, if it can still go back. */
+uint64_t cluster_heal_move_waits(const struct shard *s, unsigned place);
+/* The cluster log's leader calls it regularly while it holds a move back. */
+void cluster_heal_recheck(const struct shard *s, unsigned place);
 /* If some owner is unfit or has a backlog, hands the leadership to the best one that is fit.
  * Returns whether it did. */
 bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g);

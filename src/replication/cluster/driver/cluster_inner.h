@@ -26,6 +26,7 @@
 #include "cluster/driver/cluster.h"
 #include "cluster/driver/cluster_spread.h"
 #include "node/node.h"
+#include "node/recovery_notes.h"
 #include "store/engine_size.h"
 #include "wire/member_message.h"
 
@@ -203,6 +204,8 @@ struct cluster {
     uint64_t hand_us;          /* the log's leadership is handed on again then */
     uint64_t idle_epoch;       /* nothing was to be done in it, or what was to be was refused */
     bool idle_kept_votes;      /* ... but votes could not move then */
+    struct recovery_list held; /* the moves that its last plan held back for damaged rows */
+    uint64_t planned_us;
     struct cluster_refused refused[CLUSTER_REFUSED_MAX];
     unsigned refused_next;
     uint64_t tell_us, told_sizes_us; /* moves and sizes: told next; sizes were told then */

@@ -10,6 +10,7 @@
  * There is no leader, so each owner checks whether a move can advance (replica/replica_members.c).
  * The first reachable owner proposes the next stage. The others do so after a delay. */
 #include "base/status.h"
+#include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/view/cluster_look.h"
 #include "group/quorums.h"
@@ -87,7 +88,10 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
     unsigned rank = rank_of(view, row);
     if (row->stage == RING_SETTLED || rank == UINT32_MAX)
         return false;
-    if (quorum_may_step(q, rank, &next))
+    bool waits = cluster_heal_move_waits(cs->shard, place) != 0;
+    if (waits && row->stage == RING_READ_NEW)
+        cluster_shard_step(cs, place, row, RING_WRITE_BOTH);
+    else if (!waits && quorum_may_step(q, rank, &next))
         cluster_shard_step(cs, place, row, next);
     return true;
 }

@@ -134,6 +134,11 @@ static void note_damage(const struct cluster_facts *f, const struct shard *s, un
         .kind = RECOVERY_ONE_COPY, .node = f->view->self, .partitions = 1, .first = place};
     if (part->heal.damaged)
         note.kind = outlook(f, s, place, &note.other, &only.other);
+    if (cluster_heal_move_waits(s, place) == f->view->self)
+        recovery_list_add(list, &(struct recovery_note){.kind = RECOVERY_MOVE_WAITS,
+                                                        .node = f->view->self,
+                                                        .partitions = 1,
+                                                        .first = place});
     if (only.other != 0)
         recovery_list_add(list, &only);
     if (part->heal.damaged || s->now_ms - note.healed_ms < HEALED_MS)
@@ -159,6 +164,8 @@ void cluster_recovery_look(struct cluster_shard *cs)
     for (unsigned place = 0; works && s->node->damage != NULL && place < s->node->places; place++)
         if (node_shard_index(s->node, (uint16_t)place) == s->id)
             note_damage(&f, s, place, &list);
+    for (unsigned i = 0; s == cs->of->shard && cs->of->led_us != 0 && i < cs->of->held.count; i++)
+        recovery_list_add(&list, &cs->of->held.notes[i]);
     if (list.count == 0 && !cs->recovery_told)
         return;
     cs->recovery_told = list.count > 0;

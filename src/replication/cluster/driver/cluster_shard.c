@@ -375,7 +375,8 @@ static bool majority_heard(const struct cluster_shard *cs, const struct group *g
 static void change_members(struct cluster_shard *cs, unsigned partition, const struct ring_row *row,
                            struct group *g, const struct raft_config *target)
 {
-    if (row->stage == RING_JOINT && !majority_heard(cs, g, &row->other, HEARD_US, false))
+    if (row->stage == RING_JOINT && (!majority_heard(cs, g, &row->other, HEARD_US, false) ||
+                                     cluster_heal_move_waits(cs->shard, partition) != 0))
         cluster_shard_step(cs, partition, row, RING_LEARN);
     else if (row->stage == RING_JOINT && !majority_heard(cs, g, &row->other, ANSWERED_US, true))
         return; /* soon */
@@ -402,7 +403,8 @@ static void move_on(struct cluster_shard *cs, unsigned partition, const struct r
         return;
     }
     if (row->stage == RING_LEARN && caught_up(g, status, now) &&
-        majority_heard(cs, g, &row->other, ANSWERED_US, true))
+        majority_heard(cs, g, &row->other, ANSWERED_US, true) &&
+        cluster_heal_move_waits(cs->shard, partition) == 0)
         cluster_shard_step(cs, partition, row, RING_JOINT);
     else if (row->stage == RING_JOINT)
         cluster_shard_step(cs, partition, row, RING_CLEANUP);

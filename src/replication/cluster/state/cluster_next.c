@@ -8,7 +8,16 @@
 #include "cluster/state/cluster_private.h"
 #include "ring/diff.h"
 #include "ring/placement.h"
+#include "ring/slot.h"
 #include "wire/version.h"
+
+static uint64_t keeper(const struct cluster_limits *limits, unsigned place,
+                       const struct ring_set *to)
+{
+    uint64_t node = limits->keeper != NULL ? limits->keeper(limits->ctx, place, to) : 0;
+    CHECK(!ring_set_has_node(to, node));
+    return node;
+}
 
 /* --- moves back --- */
 
@@ -174,6 +183,22 @@ static void keep_leaving(const struct cluster_state *s, struct cluster_nodes *vo
     }
 }
 
+/* The log's own rows heal only from a voter. Returns false if there is no place to keep it. */
+static bool keep_whole_voter(const struct cluster_state *s, const struct cluster_limits *limits,
+                             struct cluster_nodes *voters)
+{
+    struct ring_set to = {.count = voters->count};
+    for (unsigned i = 0; i < voters->count; i++)
+        to.list[i].node = voters->list[i];
+    uint64_t node = keeper(limits, ring_map_partitions(s->map), &to);
+    if (!ring_set_has_node(&s->voters, node))
+        return true;
+    if (voters->count == CLUSTER_VOTERS_MAX)
+        return false;
+    voters->list[voters->count++] = node;
+    return true;
+}
+
 static bool voters_same(const struct cluster_state *s, const struct cluster_nodes *voters)
 {
     for (unsigned i = 0; i < voters->count; i++) {
@@ -204,7 +229,7 @@ static bool next_voters(const struct cluster_state *s, const struct cluster_limi
         spread_voters(s, &wanted);
     step_voters(&voters, &wanted, !limits->keep_votes);
     keep_leaving(s, &voters);
-    if (voters_same(s, &voters) || voters.count == 0)
+    if (!keep_whole_voter(s, limits, &voters) || voters_same(s, &voters) || voters.count == 0)
         return false;
     c->code = CLUSTER_VOTERS;
     c->voters = (struct cluster_voters){.epoch = s->voters_epoch, .voters = voters};
@@ -385,6 +410,24 @@ static bool admissible(const struct next *n, unsigned layer, const struct ring_m
     return true;
 }
 
+/* Keeps the last whole copy among the move's targets, so that other owners can go without waiting.
+ * Returns false if the whole move has to wait. */
+static bool keep_whole_copy(struct next *n, unsigned layer, const struct ring_move *move)
+{
+    const struct ring_row *row = ring_map_row(n->s->map, layer, move->partition);
+    struct placement_row *to = &n->rows[move->partition];
+    struct ring_set set = set_of(row, to);
+    uint64_t node =
+        keeper(n->limits, slot_place(layer, move->partition, ring_map_partitions(n->s->map)), &set);
+    if (node == 0)
+        return true;
+    if (move->added_count > 0 || move->removed_count < 2 || !ring_set_has_node(&row->owners, node))
+        return false;
+    CHECK(to->count < row->owners.count);
+    to->nodes[to->count++] = node;
+    return true;
+}
+
 /* The layer's first admissible move, unless a layer before it has one that is as urgent. */
 static void find_move(struct next *n, unsigned layer)
 {
@@ -394,7 +437,7 @@ static void find_move(struct next *n, unsigned layer)
     for (unsigned i = 0; i < count; i++) {
         for (unsigned j = 0; j < moves[i].added_count; j++)
             n->waits[member_index(n->s, moves[i].added[j])] = true;
-        if (!looking || !admissible(n, layer, &moves[i]))
+        if (!keep_whole_copy(n, layer, &moves[i]) || !looking || !admissible(n, layer, &moves[i]))
             continue;
         looking = false;
         if (n->found && (n->move.urgency == RING_REPAIR || moves[i].urgency != RING_REPAIR))

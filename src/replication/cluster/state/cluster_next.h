@@ -11,6 +11,7 @@
  * 6. the next move of a partition, what repairs before what balances (ring/diff.h), while its nodes
  *    are in fewer moves than the limit, and it does not need a replica whose disk was lost: the
  *    node has that replaced first (cluster_shard.c).
+ * Neither 2 nor 6 drops an owner that the caller's `keeper` names.
  *
  * Every command that it names would be obeyed, and following it to the end comes to rest. What it
  * does not know is how far moves under way have come on their nodes: the driver looks at the rows
@@ -24,6 +25,9 @@ struct cluster_limits {
     unsigned moves_per_node; /* in which it gives or takes, at a time; 0: no moves begin */
     unsigned moves;          /* at a time, of all */
     bool keep_votes;         /* no member loses its vote for the sake of zones */
+    /* Optional. Returns an owner of that place, not in `to`, which has to stay for now; or 0. */
+    uint64_t (*keeper)(void *ctx, unsigned place, const struct ring_set *to);
+    void *ctx;
 };
 
 /* Appends a command; false: there is nothing to do for now. */

@@ -42,11 +42,15 @@ static void set_command(struct cluster_advice *step, const char *command, const 
                  name[0] != '\0' ? " " : "", name);
 }
 
+/* Whether damaged replicas need the node's copy, or there is no better one than its damaged one. */
 static bool has_last_copy(const struct cluster_health *h, uint64_t node)
 {
-    for (unsigned i = 0; i < h->recovery.count; i++)
-        if (h->recovery.notes[i].kind == RECOVERY_LAST_COPY && h->recovery.notes[i].other == node)
+    for (unsigned i = 0; i < h->recovery.count; i++) {
+        const struct recovery_note *n = &h->recovery.notes[i];
+        if (((n->kind == RECOVERY_LAST_COPY || n->kind == RECOVERY_ONE_COPY) && n->other == node) ||
+            (n->kind == RECOVERY_NO_COPY && n->node == node))
             return true;
+    }
     return false;
 }
 
@@ -169,6 +173,34 @@ static bool has_all_partitions(const struct cluster_view *view)
     return cluster_view_owned(view);
 }
 
+static bool has_any_partition(const struct cluster_view *view)
+{
+    for (unsigned place = 0; place < cluster_view_places(view); place++) {
+        const struct ring_row *row = cluster_view_row(view, place);
+        if (row != NULL && ring_set_has_node(&row->owners, view->self))
+            return true;
+    }
+    return false;
+}
+
+/* No command helps without the cluster log, so this step takes the last place of a full list. */
+static void step_survivor(const struct cluster_view *view, struct cluster_health *h)
+{
+    uint64_t epoch;
+    const struct ring_set *voters = cluster_state_voters(view->state, &epoch);
+    unsigned up = 0;
+    for (unsigned i = 0; i < voters->count; i++) {
+        enum cluster_reach how = cluster_look_how(view, voters->list[i].node);
+        up += how == CLUSTER_ALIVE || how == CLUSTER_SUSPECT;
+    }
+    if (2 * up > voters->count)
+        return;
+    h->step_count -= h->step_count == CLUSTER_STEPS_MAX;
+    add_step(h, 0,
+             "if these nodes are gone for good, keep all data directories: found-anew starts a new "
+             "cluster from one survivor. See \"Recover from a lost majority\" in the manual");
+}
+
 static void steps_members(const struct cluster_facts *f, struct env *links,
                           struct cluster_health *h)
 {
@@ -192,6 +224,8 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
             add_step(h, 0,
                      "automatic failover needs a third node: if the other node is gone for good, "
                      "promote this one by restarting it with --found-anew");
+    if (!promotable && !tls_fails)
+        step_survivor(f->view, h);
 }
 
 /* The nodes may only be cut off, so the command is the one that lists and changes nothing. */
@@ -243,7 +277,7 @@ static void steps_restore(const struct cluster_facts *f, struct cluster_health *
                 "BACKUP REPORT DISMISSED", "");
 }
 
-/* Whether a majority depends on the member. */
+/* Whether a majority, or damaged rows, depend on the member. */
 static bool is_needed(const struct cluster_facts *f, const struct cluster_health *h, uint64_t node)
 {
     unsigned count = 0;
@@ -251,7 +285,7 @@ static bool is_needed(const struct cluster_facts *f, const struct cluster_health
         h->risks != NULL ? ring_map_members(cluster_state_map(f->view->state), &count) : NULL;
     for (unsigned i = 0; i < count; i++)
         if (members[i].id == node)
-            return h->risks[i].partitions > 0 || h->risks[i].log;
+            return h->risks[i].partitions > 0 || h->risks[i].log || has_last_copy(h, node);
     return false;
 }
 
@@ -278,6 +312,11 @@ static void steps_recovery(const struct cluster_facts *f, struct cluster_health 
                      "free disk space on node %s for a second copy of a partition%s: "
                      "repair_failed in its log has the error",
                      name, is_needed(f, h, n->node) ? "" : ", or replace the node");
+        else if (n->kind == RECOVERY_MOVE_WAITS)
+            add_step(h, n->node,
+                     "keep node %s: its moves wait until damaged rows have healed, as they would "
+                     "leave no whole copy",
+                     name);
     }
     if (h->tally.stalled > 0 && h->step_count == 0)
         add_step(h, 0, "wait if replicas are healing; else ask each node for its own status");
@@ -300,7 +339,8 @@ static void step_damage(const struct cluster_facts *f, struct cluster_health *h)
         add_step(h, f->view->self, "replace this node's disk: see \"Damaged files\" in the manual");
     if (__atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED) == 0)
         return;
-    if (heals_here(f, h) || (h->risks != NULL && is_needed(f, h, f->view->self)))
+    if (heals_here(f, h) ||
+        (h->risks != NULL ? is_needed(f, h, f->view->self) : cluster_view_clustered(f->view)))
         add_step(h, f->view->self,
                  "check this node's disk, and keep its data directory: see \"Damaged files\" in "
                  "the manual");
@@ -353,7 +393,11 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, cluster_certificate(f).node, "%s", text);
     if (__atomic_load_n(&f->node->awaited_name, __ATOMIC_RELAXED) != NULL)
         add_step(h, 0, "check the setting advertise-host, and that DNS has a record for that name");
-    if (cluster_view_clustered(f->view) && f->view->removed)
+    if (cluster_view_clustered(f->view) && f->view->removed && has_any_partition(f->view))
+        add_step(h, f->view->self,
+                 "stop this node, and copy its data directory before you empty it: it was removed "
+                 "while it had replicas, and may have the only copy of some writes");
+    else if (cluster_view_clustered(f->view) && f->view->removed)
         add_step(h, f->view->self,
                  "stop this node; empty its data directory before it joins again");
     if (__atomic_load_n(&f->node->audit, __ATOMIC_RELAXED) != NODE_AUDIT_WELL)

@@ -25,6 +25,7 @@ static const struct {
     [RECOVERY_HEALED] = {"healed", "has healed damaged rows of", " in the last 10 minutes"},
     [RECOVERY_NO_FLUSH] = {"no_flush", "refuses writes of", ": its flushes fail"},
     [RECOVERY_ONE_COPY] = {"one_copy", "can heal", " only from node "},
+    [RECOVERY_MOVE_WAITS] = {"move_waits", "keeps", " until another copy is whole"},
 };
 
 const char *cluster_recovery_kind(const struct recovery_note *n)

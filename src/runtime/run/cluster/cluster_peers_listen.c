@@ -154,7 +154,7 @@ static const char *apart_secret =
     "same on all nodes, set it right and start again";
 static const char *apart_cluster =
     "a peer belongs to another cluster: clusters can't be merged; the nodes of one have to empty "
-    "their data directories before they JOIN the other";
+    "their data directories before they JOIN the other. Export their keys first";
 static const char *apart_copy =
     "two running nodes have the same node id: one data directory is a copy "
     "of the other, stop that node";

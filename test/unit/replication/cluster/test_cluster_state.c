@@ -20,11 +20,18 @@ static struct cluster_state *make_state(unsigned replicas, unsigned members)
 
 static unsigned voters_fewest; /* at any time since it was set */
 
+static uint64_t only_whole; /* the node whose replicas have to stay; 0: none */
+
+static uint64_t keeper(void *ctx, unsigned place, const struct ring_set *to)
+{
+    return ring_set_has_node(to, only_whole) ? 0 : only_whole;
+}
+
 /* Does what the driver would, every stage of every move reached at once, until there is nothing
  * left. Returns how many commands that took. */
 static unsigned settle(struct cluster_state *s)
 {
-    static const struct cluster_limits limits = {.moves_per_node = 2, .moves = 8};
+    static const struct cluster_limits limits = {.moves_per_node = 2, .moves = 8, .keeper = keeper};
     static const uint8_t on[] = {[RING_LEARN] = RING_JOINT,
                                  [RING_JOINT] = RING_CLEANUP,
                                  [RING_WRITE_BOTH] = RING_READ_NEW,
@@ -876,6 +883,24 @@ static void test_renewed(void **state)
     cluster_state_free(s);
 }
 
+static void test_last_whole_copy_delays_no_removal(void **state)
+{
+    struct cluster_state *s = make_state(3, 3);
+    settle(s);
+    only_whole = 1;
+    assert_int_equal(mark(s, 1, RING_LEAVING).st, 0);
+    assert_int_equal(settle(s), 0);
+    assert_int_equal(mark(s, 3, RING_REMOVING).st, 0);
+    settle(s);
+    assert_int_equal(state_of(s, 3), 0);
+    for (unsigned i = 0; i < CHECK_PARTITIONS; i++)
+        assert_true(ring_set_has_node(&ring_map_row(cluster_state_map(s), 0, i)->owners, 1));
+    only_whole = 0;
+    settle(s);
+    assert_int_equal(state_of(s, 1), 0);
+    cluster_state_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -902,6 +927,7 @@ int main(void)
         cmocka_unit_test(test_five_voters_stay_while_one_drains),
         cmocka_unit_test(test_no_zone_keeps_a_majority_of_voters),
         cmocka_unit_test(test_a_target_dies),
+        cmocka_unit_test(test_last_whole_copy_delays_no_removal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

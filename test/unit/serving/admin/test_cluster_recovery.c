@@ -145,6 +145,44 @@ static void test_last_whole_copy_stays(void **state)
     expect_in("CLUSTER REMOVE n3 FORCE", "+OK");
 }
 
+static void test_last_copy_is_not_replaced(void **state)
+{
+    node->node->damaged_files = 1;
+    TELL(N2, 0, RECOVERY_ONE_COPY, N2, N1, .partitions = 1);
+    expect_not("remove it from the cluster");
+    TELL(N1, 0, RECOVERY_NO_ROOM, N1, .partitions = 1);
+    expect_not("replace the node");
+    TELL(N2, 0, .partitions = 0);
+    expect_in("CLUSTER STATUS", "replace the node");
+    TELL(N1, 1, RECOVERY_NO_COPY, N1, .partitions = 1);
+    expect_not("replace the node");
+}
+
+static void test_move_waits(void **state)
+{
+    TELL(N2, 0, RECOVERY_MOVE_WAITS, N3, .partitions = 1, .first = 7);
+    expect_in("CLUSTER STATUS", "node n3 keeps partition 7 until another copy is whole");
+    expect_in("CLUSTER STATUS", "keep node n3: its moves wait until damaged rows have healed");
+}
+
+static void test_survivor(void **state)
+{
+    fake_reach[1] = CLUSTER_DEAD;
+    fake_reach[2] = CLUSTER_SUSPECT;
+    fake_publish();
+    expect_not("found-anew");
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    expect_in("CLUSTER STATUS", "keep all data directories: found-anew starts a new cluster");
+}
+
+static void test_removed_with_replicas(void **state)
+{
+    for (unsigned i = 0; i < node->count; i++)
+        node->shards[i].shard->view->removed = true;
+    expect_in("CLUSTER STATUS", "copy its data directory before you empty it");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -154,6 +192,10 @@ int main(void)
         THREE(test_remedies),
         THREE(test_damaged_node_is_kept),
         THREE(test_last_whole_copy_stays),
+        THREE(test_last_copy_is_not_replaced),
+        THREE(test_move_waits),
+        THREE(test_survivor),
+        THREE(test_removed_with_replicas),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
