@@ -485,9 +485,9 @@ static const char *name_obstacle(const struct cluster *c, const struct cluster_n
             if (strcmp(name, name_of(c, founders->list[j])) != 0)
                 continue;
             if (strcmp(name, c->options.name) == 0)
-                return "another node has this node's name: restart one of the two with another "
-                       "--node-id";
-            text = "two other nodes have the same name: restart one of them with another --node-id";
+                return "another node has this node's name: restart this one with another --node-id "
+                       "and an empty data directory. It has no data yet";
+            text = "two other nodes have the same name: one of them needs another --node-id";
         }
     }
     return text;

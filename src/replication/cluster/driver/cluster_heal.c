@@ -230,12 +230,32 @@ uint64_t cluster_heal_keeper(const struct shard *s, unsigned place, const struct
     return keeper;
 }
 
+/* Whether the move only drops this leader, while a repair makes progress. The leader is the usual
+ * donor. Without it the copy would start again, and stall the writers of the smaller group. */
+static bool ends_repair(const struct shard *s, unsigned place, const struct ring_row *row)
+{
+    const struct group *g = groups_find(s->node->groups[s->id], place);
+    uint64_t self = s->view->self;
+    bool repairs = false;
+    if (g == NULL || !group_leads(g) || row->other.count + 1 != row->owners.count ||
+        !cluster_look_live(s->view, self) || has_damage(s, place, self))
+        return false;
+    for (unsigned i = 0; i < row->other.count; i++) {
+        const struct ring_replica *r = &row->other.list[i];
+        struct group_copy copy;
+        if (r->node == self || !ring_set_has_node(&row->owners, r->node))
+            return false;
+        repairs |= group_copy(g, r->id, &copy) && copy.kind == GROUP_COPY_REPAIR && copy.moves;
+    }
+    return repairs && !PLANTED(move_drops_whole_copy);
+}
+
 uint64_t cluster_heal_move_waits(const struct shard *s, unsigned place)
 {
     const struct ring_row row = row_of(s, place);
     if (row.stage == RING_SETTLED || row.stage == RING_CLEANUP || row.stage == RING_REBUILD)
         return 0;
-    return cluster_heal_keeper(s, place, &row.other);
+    return ends_repair(s, place, &row) ? s->view->self : cluster_heal_keeper(s, place, &row.other);
 }
 
 void cluster_heal_recheck(const struct shard *s, unsigned place)

@@ -45,7 +45,8 @@ bool cluster_heal_has_backlog(const struct shard *s, unsigned place, uint64_t no
 /* Returns an owner that has to stay, because `to` has damaged replicas and no live whole one; else
  * 0. That is never a damaged owner, nor one that is being removed. */
 uint64_t cluster_heal_keeper(const struct shard *s, unsigned place, const struct ring_set *to);
-/* The same for the move that is under way, if it can still go back. */
+/* The same for the move that is under way, if it can still go back. A leader also stays for a
+ * repair that makes progress. Call it on the place's shard. */
 uint64_t cluster_heal_move_waits(const struct shard *s, unsigned place);
 /* The cluster log's leader calls it regularly while it holds a move back. */
 void cluster_heal_recheck(const struct shard *s, unsigned place);

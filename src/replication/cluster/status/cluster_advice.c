@@ -314,8 +314,7 @@ static void steps_recovery(const struct cluster_facts *f, struct cluster_health 
                      name, is_needed(f, h, n->node) ? "" : ", or replace the node");
         else if (n->kind == RECOVERY_MOVE_WAITS)
             add_step(h, n->node,
-                     "keep node %s: its moves wait until damaged rows have healed, as they would "
-                     "leave no whole copy",
+                     "keep node %s: its moves wait until damaged rows have healed from its copy",
                      name);
     }
     if (h->tally.stalled > 0 && h->step_count == 0)
