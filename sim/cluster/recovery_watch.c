@@ -62,6 +62,20 @@ static void count_copies(struct run *r, unsigned node, unsigned place, uint64_t 
                             node, c->begun, place, c->installed));
 }
 
+/* Writers overwrite damaged rows in time, which would hide the loss from the other checkers. */
+static void check_whole_copy(struct run *r, unsigned place)
+{
+    const struct cluster_host *h = cluster_sim_life(&r->sim, r->node[0]);
+    if (h == NULL || h->shard->view == NULL || place >= cluster_view_places(h->shard->view))
+        return;
+    const struct ring_row *row = cluster_view_row(h->shard->view, place);
+    for (unsigned i = 0; row != NULL && i < row->owners.count; i++)
+        if (!recovery_is_marked(r, (unsigned)row->owners.list[i].node, place))
+            return;
+    if (row != NULL)
+        recovery_fail(r, "dropped", LACKS(r, "all owners of partition %u are damaged", place));
+}
+
 void recovery_tick(struct world_event *event)
 {
     struct run *r = container_of(event, struct run, tick);
@@ -79,6 +93,8 @@ void recovery_tick(struct world_event *event)
             count_copies(r, node, place, status.id);
         }
         r->commit[place][r->ticks % LAG_TICKS] = commit;
+        if (r->moves)
+            check_whole_copy(r, place);
     }
     for (unsigned node = 1; node <= r->scene->nodes; node++) {
         const struct cluster_host *h = cluster_sim_life(&r->sim, node);

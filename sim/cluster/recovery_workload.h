@@ -11,6 +11,7 @@
  *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end
  *   slowed   a follower that makes no progress slows the writers
  *   kept     a node keeps well over half of log-bytes-max for followers and repairs
+ *   dropped  a move leaves a partition only damaged owners
  *   lost     an acknowledged write is missing in the end
  *   differ   replicas have different rows in the end
  *   refused, stopped   a node does not start, or it or a replica stops */

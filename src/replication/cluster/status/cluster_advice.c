@@ -42,13 +42,11 @@ static void set_command(struct cluster_advice *step, const char *command, const 
                  name[0] != '\0' ? " " : "", name);
 }
 
-/* Whether damaged replicas need the node's copy, or there is no better one than its damaged one. */
 static bool has_last_copy(const struct cluster_health *h, uint64_t node)
 {
     for (unsigned i = 0; i < h->recovery.count; i++) {
         const struct recovery_note *n = &h->recovery.notes[i];
-        if (((n->kind == RECOVERY_LAST_COPY || n->kind == RECOVERY_ONE_COPY) && n->other == node) ||
-            (n->kind == RECOVERY_NO_COPY && n->node == node))
+        if ((n->kind == RECOVERY_LAST_COPY || n->kind == RECOVERY_ONE_COPY) && n->other == node)
             return true;
     }
     return false;
@@ -283,6 +281,9 @@ static bool is_needed(const struct cluster_facts *f, const struct cluster_health
     unsigned count = 0;
     const struct ring_member *members =
         h->risks != NULL ? ring_map_members(cluster_state_map(f->view->state), &count) : NULL;
+    for (unsigned i = 0; i < h->recovery.count; i++)
+        if (h->recovery.notes[i].kind == RECOVERY_NO_COPY && h->recovery.notes[i].node == node)
+            return true; /* no copy is better than its damaged one */
     for (unsigned i = 0; i < count; i++)
         if (members[i].id == node)
             return h->risks[i].partitions > 0 || h->risks[i].log || has_last_copy(h, node);
