@@ -68,6 +68,13 @@ groups:
           summary: "the copy of a partition is at attempt {{ $value }}: `torc status` names the node"
           manual: /usr/share/doc/torc/trouble.md#alerts
 
+      - alert: TorcNodeSlow
+        expr: max by (job, node) (torc_member_slow) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "node {{ $labels.node }} is slow, and gives up its leaderships"
+          manual: /usr/share/doc/torc/trouble.md#alerts
+
       - alert: TorcNoMajorityMargin
         expr: torc_members_may_fail == 0 and on (job, instance) sum by (job, instance) (torc_members) > 2
         for: 5m

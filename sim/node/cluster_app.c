@@ -172,6 +172,7 @@ static int make_cluster(struct cluster_host *h)
         .expect = s->expect[id],
         .founding = s->founding[id],
         .join = s->join[id],
+        .probes = s->probes,
         .promise = buffer_slice(&s->promised[id]),
     };
     if (world_reshards(s->world)) /* so that several founders begin with homes, too */

@@ -90,6 +90,7 @@ struct cluster_sim {
     uint64_t uncommitted_bytes_max; /* of Raft's limits; 0: more than clients write */
     uint64_t cache_bytes;           /* of each shard; 0: enough for all rows */
     bool heals;                     /* tiers have a tier_damage (sim/world/tier.h) */
+    bool probes;                    /* nodes look for a slow one, as in torcd */
     bool tiny_nodes;                /* the setting debug-tiny-nodes */
     const char *etcd_keyspace;      /* that setting; NULL: nodes have no gRPC port */
     bool clock_reserved;            /* stamps are reserved ahead, as on real disks */

@@ -47,6 +47,8 @@ static void check_heal(struct cluster_host *h, struct slice body)
     h->node->parts[0].heal = (struct node_heal){0};
     cluster_heal_heard(h->cluster, from, body);
     cluster_heal_heard(h->cluster, NODES + 1, body); /* not a member */
+    cluster_slow_heard(h->cluster, from, body);
+    cluster_slow_heard(h->cluster, NODES + 1, body);
     CHECK(cluster_heal_said(h->shard, 0, from) == damaged);
 }
 

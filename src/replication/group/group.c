@@ -329,6 +329,12 @@ int group_transfer_pinned(struct group *g, uint64_t to)
     return transfer(g, to, true);
 }
 
+bool group_transfer_to_fit(struct group *g)
+{
+    const struct groups_cluster *of = g->of->options.of;
+    return g->leads && of != NULL && of->hands_over(g->shard, g);
+}
+
 bool group_heals(const struct group *g, int st)
 {
     return st == ST_CORRUPT && tier_damage_heals(g->shard->node->damage);

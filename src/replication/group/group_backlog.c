@@ -28,11 +28,18 @@ bool group_backlog_ask(struct group *g, const struct key *key)
     return is_cold;
 }
 
+bool group_has_backlog(const struct group *g)
+{
+    uint64_t beyond = g->applied + BACKLOG_ENTRIES + 1;
+    return g->commit >= beyond && (g->work->rows.left > 0 || g->pressed) &&
+           hlc_wall_ms(g->log_stamp) > hlc_wall_ms(g->applied_stamp) + BACKLOG_MS &&
+           !(g->leads && group_log_has(&g->log, beyond, raft_term(g->raft)));
+}
+
 void group_backlog_waits(struct group *g)
 {
     const struct groups_cluster *of = g->of->options.of;
-    if (of != NULL && !g->leads && g->commit > g->applied + BACKLOG_ENTRIES &&
-        hlc_wall_ms(g->log_stamp) > hlc_wall_ms(g->applied_stamp) + BACKLOG_MS)
+    if (of != NULL && group_has_backlog(g))
         of->tell_backlog(g->shard, g->id);
 }
 

@@ -6,7 +6,8 @@
  *   budget for them, and the read threads fetch the rest. The budget grows with the shard's other
  *   inline reads, so that it keeps up with leaders that are as busy.
  * - The replica may have the whole log long before it has applied it, and as a leader it would
- *   serve nothing until then. So it tells the other owners, and leader balancing waits for it. */
+ *   serve nothing until then. So it tells the other owners, and leader balancing waits for it.
+ *   If it wins an election, it hands over to a replica without a backlog. */
 #pragma once
 
 #include "group/group.h"
@@ -15,6 +16,8 @@ struct groups;
 
 /* cold_rows_ask() for a row of another leader's entry. */
 bool group_backlog_ask(struct group *g, const struct key *key);
+/* A leader's own entries do not count: the load that makes them would follow the leadership. */
+bool group_has_backlog(const struct group *g);
 /* Call whenever the next entry has to wait for rows, or for room in the table. */
 void group_backlog_waits(struct group *g);
 void groups_backlog_turn_end(struct groups *gs);

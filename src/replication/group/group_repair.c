@@ -272,7 +272,7 @@ static int abstain(struct group *g, bool abstains)
 static void swap_begin(struct group *g, struct group_repair *x)
 {
     struct raft_config config;
-    if (g->leads &&
+    if (g->leads && !group_transfer_to_fit(g) &&
         group_transfer(g, 0) == ST_INVALID) { /* even a poor heir serves, and this not */
         copy_fail(x, "this replica is the only voter", 0);
         return;

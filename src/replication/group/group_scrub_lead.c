@@ -230,7 +230,8 @@ static bool judge(struct group_scrub *x)
     differs(x, x->group->log.state.replica, x->group->of->options.node, &l->own, &right);
     note_result(x);
     enter(x, PHASE_WRONG, 0, HAND_ON_US);
-    group_transfer(x->group, 0);
+    if (!group_transfer_to_fit(x->group))
+        group_transfer(x->group, 0);
     return false;
 }
 

@@ -50,7 +50,12 @@ struct groups_cluster {
     enum groups_fit (*fit)(const struct shard *s, uint64_t node);
     /* Asks the other owners to prefer another leader to this replica, for some seconds. */
     void (*tell_backlog)(const struct shard *s, unsigned place);
+    bool (*hands_over)(const struct shard *s, struct group *g); /* group_transfer_to_fit() */
 };
+
+/* If some replica is damaged, slow or has a backlog, begins a transfer to the best one that is
+ * ready. Returns false if none began: the caller then chooses by itself. */
+bool group_transfer_to_fit(struct group *g);
 
 struct groups_options {
     struct shard *shard;

@@ -356,6 +356,6 @@ void group_clock_hand_on(struct group *g)
         return;
     uint64_t heir = heir_of(g);
     group_awake(g)->hand_us = g->shard->now_us + (heir != 0 ? GROUP_HAND_ON_US : LOOK_US);
-    if (heir != 0)
+    if (heir != 0 && !group_transfer_to_fit(g))
         group_transfer(g, heir);
 }

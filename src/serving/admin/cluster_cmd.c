@@ -280,6 +280,10 @@ static unsigned transfer_away(struct call *c, const struct cluster_view *view)
         struct group *g = gs == NULL ? NULL : groups_find(gs, p);
         if (p == c->node->partitions || g == NULL || !group_leads(g))
             continue;
+        if (group_transfer_to_fit(g)) {
+            asked++;
+            continue;
+        }
         const struct raft_config *config = group_config(g);
         for (unsigned i = 0; i < config->count; i++) {
             const struct raft_member *m = &config->members[(i + p) % config->count];

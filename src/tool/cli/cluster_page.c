@@ -157,6 +157,8 @@ static void add_member(struct table *t, const struct resp_reply *m, const struct
     layout_clean(&cell, reach);
     if (fields_int(m, "draining", 0) != 0)
         buffer_append_str(&cell, ", draining");
+    if (fields_int(m, "slow", 0) != 0)
+        buffer_append_str(&cell, ", slow");
     if (fields_int(m, "disk_short", 0) != 0)
         buffer_append_str(&cell, ", disk full");
     if (fields_int(m, "disk_hung", 0) != 0)

@@ -190,6 +190,9 @@ static void view_peers(const struct cluster *c, struct cluster_view *v)
         v->peers[i] = c->known[i].peer;
         v->peers[i].bar = (uint8_t)bar_of(c, v->state, &c->known[i]);
         v->peers[i].unlinked = c->known[i].cut_us != 0;
+        v->peers[i].slow = v->peers[i].node == v->self
+                               ? c->slow
+                               : c->known[i].meta.slow && cluster_known_there(&c->known[i]);
         v->disk_short |= v->peers[i].disk_short && v->peers[i].node != v->self;
     }
 }
@@ -393,11 +396,13 @@ void cluster_turn(struct cluster *c)
     cluster_pull_turn(c);
     cluster_spread_turn(c);
     cluster_sizes_turn(c);
+    uint64_t probe_us = cluster_slow_turn(c);
     publish_turn(c);
     struct env *env = c->shard->env;
     const struct cluster_shard *cs = c->shards[c->shard->id];
     uint64_t every_us = cs != NULL && cs->calm ? 2 * CLUSTER_TURN_US : CLUSTER_TURN_US;
     uint64_t due_us = timing_next_us(c->shard->now_us, every_us);
+    due_us = probe_us < due_us ? probe_us : due_us;
     if (!c->timer.armed || c->timer.due_us > due_us)
         env->ops->timer(env, &c->timer, due_us);
 }

@@ -415,6 +415,7 @@ void cluster_message(struct cluster *c, uint64_t from, const struct raft_message
     case MESSAGE_CLUSTER_SIZES:
         cluster_sizes_heard(c, from, message->cluster_sizes.body);
         cluster_heal_heard(c, from, message->cluster_sizes.body);
+        cluster_slow_heard(c, from, message->cluster_sizes.body);
         break;
     default:
         break;

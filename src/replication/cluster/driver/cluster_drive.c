@@ -635,11 +635,15 @@ static void anew_turn(struct cluster *c)
 static void hand_on(struct cluster *c, struct group *g)
 {
     uint64_t epoch;
-    if (!node_disk_failed(c->shard->node) || c->shard->now_us < c->hand_us)
+    bool failed = node_disk_failed(c->shard->node);
+    if ((!failed && !c->slow) || c->shard->now_us < c->hand_us)
         return;
     c->hand_us = c->shard->now_us + HAND_ON_US;
-    cluster_lead_away(c->shards[c->shard->id], g, cluster_state_voters(cluster_newest(c), &epoch),
-                      0);
+    const struct ring_set *voters = cluster_state_voters(cluster_newest(c), &epoch);
+    if (failed)
+        cluster_lead_away(c->shards[c->shard->id], g, voters, 0);
+    else
+        cluster_lead_yield(c->shards[c->shard->id], g, voters, 0);
 }
 
 void cluster_drive_turn(struct cluster *c)

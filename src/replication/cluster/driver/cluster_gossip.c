@@ -17,7 +17,7 @@
  *
  * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it. Older builds
  * ignore this byte, and treat the node as one whose disk hangs, which has the same effects.
- * 4 its disk is short, and has a reserve left for moves. */
+ * 4 its disk is short, and has a reserve left for moves. 16 it is slow (cluster_slow.h). */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -45,6 +45,7 @@
 #define MORE_TOKEN_KEY    2
 #define MORE_RESERVE      4
 #define MORE_ETCD_HOST    8
+#define MORE_SLOW         16
 #define MORE_BYTES        3 /* flags and port */
 
 _Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_TIMED_BYTES <=
@@ -105,7 +106,8 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     size_t name = strlen(o->name);
     bool is_short = node_disk_short(c->shard->node);
     uint8_t more = (node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0) |
-                   (is_short && node_has_reserve(c->shard->node) ? MORE_RESERVE : 0);
+                   (is_short && node_has_reserve(c->shard->node) ? MORE_RESERVE : 0) |
+                   (c->slow ? MORE_SLOW : 0);
     buffer_append_u8(out, META_FORMAT);
     buffer_append_u8(out, (c->joins ? META_JOINS : 0) | (c->has_data ? META_DATA : 0) |
                               (draining ? META_DRAINING : 0) | (c->looked ? META_LOOKED : 0) |
@@ -179,6 +181,7 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
     m.founding = cluster_founding_get(slice_make(at, rest));
     m.unwritable = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNWRITABLE) != 0;
     m.has_reserve = m.cluster != 0 && rest > 0 && (at[0] & MORE_RESERVE) != 0;
+    m.slow = m.cluster != 0 && rest > 0 && (at[0] & MORE_SLOW) != 0;
     m.etcd_port = m.cluster != 0 && rest >= MORE_BYTES ? bytes_get_u16(at + 1) : 0;
     m.token_key.present = m.etcd_port != 0 && (at[0] & MORE_TOKEN_KEY) != 0 &&
                           rest >= MORE_BYTES + CLUSTER_TOKEN_KEY_BYTES;
@@ -298,6 +301,8 @@ void cluster_gossip(struct cluster *c, const struct cluster_gossip *all, unsigne
             fresh[i].dead_us = was != NULL && was->dead_us != 0 ? was->dead_us : c->shard->now_us;
         fresh[i].peer.sought = sought_as(c, all[i].address, &fresh[i]);
         fresh[i].cut_us = cut_since(c->shard, &all[i], was);
+        if (was != NULL && was->peer.boot == fresh[i].peer.boot)
+            fresh[i].probes = was->probes;
         others |= all[i].peer.node != c->options.self;
         if (cluster_known_there(&fresh[i]) && (was == NULL || !cluster_known_there(was)))
             c->told_load_us = 0; /* it hears this node's name soon */

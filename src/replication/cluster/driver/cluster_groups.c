@@ -160,4 +160,5 @@ const struct groups_cluster cluster_of_groups = {
     .pulses = pulses,
     .fit = fit,
     .tell_backlog = cluster_heal_tell_backlog,
+    .hands_over = cluster_heal_hands_over,
 };

@@ -316,14 +316,16 @@ static void step_quorum(struct cluster_shard *cs, unsigned place, const struct r
 
 /* --- Raft groups --- */
 
-bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g)
+bool cluster_heal_hands_over(const struct shard *s, struct group *g)
 {
-    const struct ring_row row = row_of(cs->shard, group_id(g));
+    if (s->node->cluster == NULL || !cluster_view_clustered(s->view))
+        return false;
+    const struct ring_row row = row_of(s, group_id(g));
     bool any = false;
     for (unsigned i = 0; i < row.owners.count; i++)
-        any |= cluster_heal_unfit(cs->shard, group_id(g), row.owners.list[i].node) ||
-               cluster_heal_has_backlog(cs->shard, group_id(g), row.owners.list[i].node);
-    return any && cluster_lead_away(cs, g, &row.owners, 0);
+        any |= cluster_heal_unfit(s, group_id(g), row.owners.list[i].node) ||
+               cluster_lead_handicap(s, g, row.owners.list[i].node) != HANDICAP_NONE;
+    return any && cluster_lead_away(s->node->cluster->shards[s->id], g, &row.owners, 0);
 }
 
 static bool may_be_whole(const struct shard *s, const struct group *g, uint64_t node)

@@ -50,6 +50,6 @@ uint64_t cluster_heal_keeper(const struct shard *s, unsigned place, const struct
 uint64_t cluster_heal_move_waits(const struct shard *s, unsigned place);
 /* The cluster log's leader calls it regularly while it holds a move back. */
 void cluster_heal_recheck(const struct shard *s, unsigned place);
-/* If some owner is unfit or has a backlog, hands the leadership to the best one that is fit.
+/* If some owner is unfit, slow or has a backlog, hands the leadership to the best one that is fit.
  * Returns whether it did. */
-bool cluster_heal_hands_over(struct cluster_shard *cs, struct group *g);
+bool cluster_heal_hands_over(const struct shard *s, struct group *g);

@@ -12,6 +12,7 @@
  *   cluster_trust.c    whether this node's state is current
  *   cluster_drive.c    what the log's leader proposes; the log's own replicas
  *   cluster_sizes.c    how large partitions are, and how far moves
+ *   cluster_slow.c     whether this node is slow
  *   cluster_lags.c     what replicas of quorum keyspaces lack
  *   cluster_recovery.c reports of copies, healing and stalled writes (struct cluster_shard)
  *   cluster_shard.c    replicas of data, moves (likewise)
@@ -24,6 +25,7 @@
 #include "base/map.h"
 #include "base/sm.h"
 #include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_slow.h"
 #include "cluster/driver/cluster_spread.h"
 #include "node/node.h"
 #include "node/recovery_notes.h"
@@ -47,7 +49,7 @@ enum cluster_phase {
 
 /* What a node says of itself in gossip (cluster_gossip.c). */
 struct cluster_meta {
-    bool joins, draining, disk_short, has_reserve, disk_hung, unwritable, clients_here, cut;
+    bool joins, draining, disk_short, has_reserve, disk_hung, unwritable, clients_here, cut, slow;
     bool has_data, looked; /* looked: it knows, since it sees others */
     uint8_t expect;
     uint64_t cluster;
@@ -65,6 +67,7 @@ struct cluster_known { /* a node as gossip has it */
     uint64_t dead_us;         /* taken for dead since; 0: is not */
     uint64_t cut_us;          /* the link to it is known to be broken since; 0: it works */
     struct cluster_meta meta; /* name "": it said nothing that could be read */
+    struct cluster_probes probes;
     uint16_t port;
     char host[RING_HOST_BYTES_MAX + 1];
     char zone[RING_ZONE_BYTES_MAX + 1];
@@ -168,6 +171,11 @@ struct cluster {
     struct buffer meta; /* what gossip was given */
     struct cluster_hostnames hostnames;
 
+    /* cluster_slow.c */
+    bool slow;
+    uint64_t slow_until_us, probe_us;
+    uint64_t busy_until_us; /* atomic: some shard has lately had much CPU time */
+
     /* states from others */
     uint64_t pulled_us, heard_epoch, heard_from;
     unsigned pull_next, pulls_unanswered;
@@ -232,6 +240,8 @@ struct cluster_shard {
     uint64_t lags_us;     /* what replicas lack is counted again then */
     uint64_t recovery_us; /* the next report of recoveries is due then */
     bool recovery_told;   /* the last one had notes */
+
+    uint64_t sampled_us, ran_us; /* when its CPU time was last read, and that time */
 };
 
 /* --- cluster.c --- */
@@ -373,6 +383,12 @@ void cluster_drive_turn(struct cluster *c);
 
 /* --- cluster_lead.c --- */
 
+/* What makes a replica a worse leader, the least first. A slow node serves late, but a replica with
+ * a backlog serves nothing until it has applied that. */
+enum cluster_handicap { HANDICAP_NONE, HANDICAP_SLOW, HANDICAP_BACKLOG, HANDICAP_UNABLE };
+/* Of the node's replica of a group that is led here. Never HANDICAP_UNABLE. */
+enum cluster_handicap cluster_lead_handicap(const struct shard *s, const struct group *g,
+                                            uint64_t node);
 /* Whether the node's replica may be handed the leadership now. */
 bool cluster_is_well(const struct cluster_shard *cs, const struct group *g, uint64_t node,
                      uint64_t replica);
@@ -385,6 +401,10 @@ void cluster_lead_free(struct cluster_shard *cs);
  * on. */
 bool cluster_lead_away(struct cluster_shard *cs, struct group *g, const struct ring_set *owners,
                        unsigned first);
+/* The same if this node is slow or its replica has a backlog, but only to one that is better off.
+ */
+bool cluster_lead_yield(struct cluster_shard *cs, struct group *g, const struct ring_set *owners,
+                        unsigned first);
 
 /* --- cluster_shard.c --- */
 

@@ -11,9 +11,13 @@
  *
  * A leadership won by election is passed on without that delay. One that was received because the
  * planned leader is unfit (it is stopping, or has a bad disk or clock) goes back when that node
- * recovers. None moves while a follower catches up, since the next leader has not kept its log. */
+ * recovers. None moves while a follower catches up, since the next leader has not kept its log.
+ *
+ * A leader with a handicap yields to a replica with a lesser one, whatever the plan or a pin says.
+ * Handicaps are ordered, so two such replicas do not pass a leadership back and forth. */
 #include "cluster/driver/cluster_lead.h"
 
+#include <limits.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -21,6 +25,7 @@
 #include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/state/cluster_leader_zone.h"
+#include "group/group_backlog.h"
 #include "group/group_copy.h"
 #include "ring/leaders.h"
 
@@ -77,6 +82,17 @@ bool cluster_is_well(const struct cluster_shard *cs, const struct group *g, uint
                      uint64_t replica)
 {
     return is_ready(cs, g, node, replica) && group_clock_fits(g, node);
+}
+
+enum cluster_handicap cluster_lead_handicap(const struct shard *s, const struct group *g,
+                                            uint64_t node)
+{
+    bool own = node == s->view->self;
+    if (own ? group_has_backlog(g) : cluster_heal_has_backlog(s, group_id(g), node))
+        return HANDICAP_BACKLOG;
+    if ((own && PLANTED(slow_node_leads)) || (!own && PLANTED(slow_node_gets_leaders)))
+        return HANDICAP_NONE;
+    return cluster_view_slow(s->view, node) ? HANDICAP_SLOW : HANDICAP_NONE;
 }
 
 static uint64_t hash_members(const struct cluster_view *view)
@@ -200,7 +216,8 @@ unsigned cluster_lead_pending(const struct cluster_shard *cs)
         if (row == NULL || row->stage != RING_SETTLED)
             continue;
         bool pinned = l->lead[place].kept != 0 && l->lead[place].until_us == UINT64_MAX;
-        count += !pinned && row->owners.list[planned(l, place, row)].node != s->view->self;
+        uint64_t to = row->owners.list[planned(l, place, row)].node;
+        count += !pinned && to != s->view->self && !cluster_view_slow(s->view, to);
     }
     return count;
 }
@@ -215,25 +232,47 @@ static bool has_all(const struct group *g, uint64_t replica)
            match == status.raft.last_index;
 }
 
-/* Prefers a replica with the whole log, since missing entries might have to be read from the hung
- * disk. With a failed disk this node acknowledges nothing, so even a node with a wrong clock is a
- * better leader: it uses the other nodes' time. Otherwise a replica with a backlog comes last. */
+/* Transfers to the ready voter with the least handicap, if that is less than `own`. Of equals it
+ * prefers one with the whole log.
+ *
+ * With a failed disk the whole log matters more, since missing entries might have to be read from
+ * that disk. This node then acknowledges nothing, so even a node with a wrong clock is a better
+ * leader: it uses the other nodes' time. */
+static bool transfer_to_best(struct cluster_shard *cs, struct group *g,
+                             const struct ring_set *owners, unsigned first,
+                             enum cluster_handicap own)
+{
+    bool failed = node_disk_failed(cs->shard->node);
+    unsigned best_rank = UINT_MAX;
+    uint64_t best = 0;
+    for (unsigned i = 0; i < owners->count; i++) {
+        const struct ring_replica *r = &owners->list[(first + i) % owners->count];
+        if (r->node == cs->shard->view->self || !is_ready(cs, g, r->node, r->id) ||
+            !raft_config_votes(group_config(g), r->id))
+            continue;
+        enum cluster_handicap handicap = cluster_lead_handicap(cs->shard, g, r->node);
+        bool lags = !has_all(g, r->id), clock_off = !group_clock_fits(g, r->node);
+        unsigned rank =
+            failed ? (2u * clock_off + lags) * HANDICAP_UNABLE + handicap : 2u * handicap + lags;
+        if (handicap < own && (failed || !clock_off) && rank < best_rank) {
+            best_rank = rank;
+            best = r->id;
+        }
+    }
+    return best != 0 && group_transfer(g, best) == 0;
+}
+
 bool cluster_lead_away(struct cluster_shard *cs, struct group *g, const struct ring_set *owners,
                        unsigned first)
 {
-    unsigned count = owners->count;
-    bool failed = node_disk_failed(cs->shard->node);
-    for (unsigned i = 0; i < 4 * count; i++) {
-        const struct ring_replica *r = &owners->list[(first + i) % count];
-        bool any_log = i / count % 2 == 1, last_resort = i / count >= 2;
-        bool any_clock = failed && last_resort, any_backlog = failed || last_resort;
-        if (r->node != cs->shard->view->self && is_ready(cs, g, r->node, r->id) &&
-            raft_config_votes(group_config(g), r->id) && (any_log || has_all(g, r->id)) &&
-            (any_backlog || !cluster_heal_has_backlog(cs->shard, group_id(g), r->node)) &&
-            (any_clock || group_clock_fits(g, r->node)))
-            return group_transfer(g, r->id) == 0;
-    }
-    return false;
+    return transfer_to_best(cs, g, owners, first, HANDICAP_UNABLE);
+}
+
+bool cluster_lead_yield(struct cluster_shard *cs, struct group *g, const struct ring_set *owners,
+                        unsigned first)
+{
+    enum cluster_handicap own = cluster_lead_handicap(cs->shard, g, cs->shard->view->self);
+    return own != HANDICAP_NONE && transfer_to_best(cs, g, owners, first, own);
 }
 
 bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring_row *row,
@@ -249,7 +288,11 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
         struct group_status status;
         group_status(g, &status);
         *lead = (struct lead){.term = status.raft.term};
-        return hung && cluster_lead_away(cs, g, &row->owners, 0);
+        if (hung)
+            return cluster_lead_away(cs, g, &row->owners, 0);
+        /* The short joint stage may need this very leader, and would hand the leadership back. */
+        return (row->stage == RING_LEARN || row->stage == RING_CLEANUP) &&
+               cluster_lead_yield(cs, g, &row->owners, 0);
     }
     unsigned first = planned(l, place, row);
     bool unable = node_disk_short(node) || hung;
@@ -257,8 +300,11 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
     const struct ring_replica *to = &row->owners.list[first];
     if (unable)
         return cluster_lead_away(cs, g, &row->owners, first);
+    if (cluster_lead_yield(cs, g, &row->owners, first))
+        return true;
     if (group_copies(g))
         return false;
     return !kept && to->node != cs->shard->view->self && cluster_is_well(cs, g, to->node, to->id) &&
-           !cluster_heal_has_backlog(cs->shard, place, to->node) && group_transfer(g, to->id) == 0;
+           cluster_lead_handicap(cs->shard, g, to->node) == HANDICAP_NONE &&
+           group_transfer(g, to->id) == 0;
 }

@@ -343,7 +343,7 @@ static bool hands_on(struct cluster_shard *cs, const struct ring_row *row, struc
         const struct ring_replica *r = &to->list[i % to->count];
         if (fewer && raft_config_find(target, r->id) != NULL)
             continue;
-        if (i < to->count && cluster_heal_has_backlog(cs->shard, group_id(g), r->node))
+        if (i < to->count && cluster_lead_handicap(cs->shard, g, r->node) != HANDICAP_NONE)
             continue; /* until the second round */
         if (raft_config_votes(group_config(g), r->id) && cluster_is_well(cs, g, r->node, r->id)) {
             int st = group_transfer(g, r->id);
@@ -502,6 +502,7 @@ void cluster_shard_turn(struct cluster_shard *cs)
         return;
     if (!cs->changed && s->now_us < cs->next_us)
         return;
+    cluster_slow_sample(cs);
     if (cs->soon || !groups_idle(s->node->groups[s->id]) || node_disk_failed(s->node) ||
         node_disk_short(s->node))
         cs->active_us = s->now_us;
@@ -525,7 +526,7 @@ bool cluster_shard_drain(struct cluster_shard *cs)
         if (!group_leads(g) || raft_config_voters(group_config(g)) < 2)
             continue;
         none = false;
-        if (!cluster_heal_hands_over(cs, g))
+        if (!cluster_heal_hands_over(cs->shard, g))
             group_transfer(g, 0);
     }
     return none;

@@ -46,7 +46,9 @@
     X(LEADER_ZONE, "leader-zone", TEXT, 0, 0, 31,                                                  \
       "the zone whose nodes lead all partitions that have a replica there; empty: all nodes lead") \
     X(BACKUP_PAUSE, "backup-pause", TIMEOUT, 100, 100, 4000,                                       \
-      "how long a backup may pause writes; a third of election-timeout applies if that is longer")
+      "how long a backup may pause writes; a third of election-timeout applies if that is longer") \
+    X(SLOW_NODE_YIELDS, "slow-node-yields", SWITCH, 1, 0, 1,                                       \
+      "whether a node that answers much later than the others gives up its leaderships")
 
 enum cluster_setting_id {
 #define X(NAME, ...) CLUSTER_SETTING_##NAME,

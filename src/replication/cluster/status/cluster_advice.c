@@ -139,6 +139,10 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
         set_command(add_step(h, m->id,
                              "fix the link between node %s and the node that it can't reach", name),
                     "CLUSTER LINKS", "");
+    else if (cluster_view_slow(f->view, m->id))
+        add_step(h, m->id,
+                 "node %s is slow, and gives up its leaderships: check its CPU, memory and network",
+                 name);
 }
 
 /* This node can't tell whether the voters are down or it is cut off from them. */

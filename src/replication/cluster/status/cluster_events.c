@@ -17,6 +17,11 @@
 #define ABSENCE_US 10000000 /* shorter absences count only if declared down */
 #define SPAN_BYTES 32
 
+static bool is_slow(const struct cluster_facts *f, uint64_t node)
+{
+    return cluster_view_slow(f->view, node);
+}
+
 static const struct {
     bool (*holds)(const struct cluster_facts *f, uint64_t node);
     const char *begins, *ends; /* event texts, appended to "Node n1" */
@@ -24,6 +29,7 @@ static const struct {
     {cluster_disk_full, "has a full disk", "has disk space again"},
     {cluster_disk_hung, "has a disk that does not answer", "has a disk that answers again"},
     {cluster_unwritable, "has a damaged store", "can write to its store again"},
+    {is_slow, "is slow, and gives up its leaderships", "no longer counts as slow"},
 };
 
 /* A member's state at the last cluster_events_look(). */

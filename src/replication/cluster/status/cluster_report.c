@@ -162,7 +162,7 @@ static void put_member(const struct cluster_report *r, const struct cluster_view
     bool myself = m->id == view->self, heard = myself || (peer != NULL && peer->heard_us > 0);
     if (heard && !myself && r->facts.now_us > peer->heard_us)
         ago_ms = (r->facts.now_us - peer->heard_us) / 1000;
-    put_map(r, 24 + NODE_LOAD_COUNT);
+    put_map(r, 25 + NODE_LOAD_COUNT);
     put_field(r, "name", known->name);
     put_field(r, "id", cluster_look_id(m->id, id));
     put_field_bool(r, "myself", myself);
@@ -194,6 +194,7 @@ static void put_member(const struct cluster_report *r, const struct cluster_view
     put_field_bool(r, "parted", cluster_parted(facts, r->links, m->id));
     put_field_int(r, "lacks_writes", (int64_t)cluster_lacks(facts, m->id).writes);
     put_load(r, m->id);
+    put_field_bool(r, "slow", cluster_view_slow(view, m->id));
 }
 
 static void put_members(const struct cluster_report *r, const struct cluster_view *view)

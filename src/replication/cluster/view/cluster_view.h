@@ -63,6 +63,7 @@ struct cluster_peer {
     uint8_t reach;                     /* enum cluster_reach */
     bool clock_known;
     bool draining;     /* takes no leaderships: about to stop, or just started */
+    bool slow;         /* leads only what no other can: cluster/driver/cluster_slow.h */
     bool entering;     /* has not stored the cluster's id yet, and drops its frames until then */
     bool disk_short;   /* what is left of its disk is kept for deletes */
     bool has_reserve;  /* but moves go on there: command/reserve.h */
@@ -115,6 +116,12 @@ struct cluster_view *cluster_view_ref(struct cluster_view *view); /* NULL gives 
 void cluster_view_unref(struct cluster_view *view);               /* any thread */
 
 const struct cluster_peer *cluster_view_peer(const struct cluster_view *view, uint64_t node);
+
+static inline bool cluster_view_slow(const struct cluster_view *view, uint64_t node)
+{
+    const struct cluster_peer *peer = cluster_view_peer(view, node);
+    return peer != NULL && peer->slow;
+}
 
 /* Whether data may grow in a group with these members: a majority of them are there and have room
  * on their disks. With fewer it would end with no majority that can take anything, deletes neither.

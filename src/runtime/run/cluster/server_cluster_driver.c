@@ -212,6 +212,7 @@ int server_cluster_driver_open(struct server_cluster *sc, char error[CONFIG_ERRO
         .join = s->join[0] != '\0',
         .join_at = s->join,
         .sizes_us = SIZES_US,
+        .probes = true,
         .anew = server->dir.anew,
         .anew_node = server->dir.anew_node,
         .promise = sc->promise,

@@ -95,6 +95,15 @@ static void write_members(struct page *p)
         sample(p, by[i], "state=\"%s\"", names[i]);
 }
 
+static void write_member_slow(struct page *p)
+{
+    unsigned count = 0;
+    const struct cluster_member *members =
+        p->look.known ? cluster_state_members(p->look.view->state, &count) : NULL;
+    for (unsigned i = 0; i < count; i++)
+        sample(p, cluster_view_slow(p->look.view, members[i].id), "node=\"%s\"", members[i].name);
+}
+
 static void write_may_fail(struct page *p)
 {
     unsigned count = 0, may = 0;

@@ -76,6 +76,11 @@ int group_transfer(struct group *g, uint64_t to)
     return g->transfer_status;
 }
 
+bool group_transfer_to_fit(struct group *g)
+{
+    return false;
+}
+
 int group_transfer_pinned(struct group *g, uint64_t to)
 {
     return group_transfer(g, to);

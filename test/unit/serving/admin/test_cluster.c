@@ -521,7 +521,7 @@ static void test_settings(void **state)
                 "-ERR there is no setting 'x' of the cluster: CLUSTER GET lists them\r\n"
                 "-ERR there is no setting 'x' of the cluster: CLUSTER GET lists them\r\n");
     fake_expect(client, "CLUSTER SET moves-per-node 0\r\nCLUSTER GET\r\n",
-                "+OK\r\n*30\r\n$14\r\nmoves-per-node\r\n$1\r\n0\r\n"
+                "+OK\r\n*32\r\n$14\r\nmoves-per-node\r\n$1\r\n0\r\n"
                 "$5\r\nmoves\r\n$2\r\n16\r\n$15\r\nmove-rate-bytes\r\n$8\r\n33554432\r\n"
                 "$17\r\nauto-remove-after\r\n$1\r\n0\r\n$11\r\nscrub-every\r\n$2\r\n1d\r\n"
                 "$16\r\nscrub-rate-bytes\r\n$7\r\n8388608\r\n"
@@ -533,7 +533,8 @@ static void test_settings(void **state)
                 "$16\r\nelection-timeout\r\n$5\r\n300ms\r\n"
                 "$4\r\nname\r\n$0\r\n\r\n"
                 "$11\r\nleader-zone\r\n$0\r\n\r\n"
-                "$12\r\nbackup-pause\r\n$5\r\n100ms\r\n");
+                "$12\r\nbackup-pause\r\n$5\r\n100ms\r\n"
+                "$16\r\nslow-node-yields\r\n$3\r\nyes\r\n");
 }
 
 /* Who does not want such keyspaces can forbid them, and the feature with them. */

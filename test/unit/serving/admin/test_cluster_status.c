@@ -95,6 +95,17 @@ static void test_disk_hung(void **state)
     node->node->disk_hung = false;
 }
 
+/* A slow member is named, and still counts toward majorities. */
+static void test_slow(void **state)
+{
+    for (unsigned i = 0; i < node->count; i++)
+        node->shards[i].shard->view->peers[1].slow = true;
+    expect_in("CLUSTER STATUS", "$4\r\nslow\r\n:1\r\n");
+    expect_in("CLUSTER STATUS", "node n3 is slow, and gives up its leaderships");
+    expect_in("CLUSTER STATUS", "$2\r\nok\r\n$7\r\nreasons\r\n*0\r\n");
+    fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\n", "+OK\r\n");
+}
+
 static void test_damaged_files(void **state)
 {
     node->node->damaged_files = 3;
@@ -582,6 +593,7 @@ int main(void)
         THREE(test_scrub),
         THREE(test_status),
         THREE(test_disk_hung),
+        THREE(test_slow),
         THREE(test_damaged_files),
         THREE(test_link_broken),
         THREE(test_link_gone),

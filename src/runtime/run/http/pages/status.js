@@ -228,6 +228,7 @@ function stateOf(m) {
   if (m.state !== "active") notes.push(m.state);
   notes.push(m.reach);
   if (m.draining) notes.push("draining");
+  if (m.slow) notes.push("slow");
   if (m.disk_short) notes.push("disk full");
   if (m.disk_hung) notes.push("disk does not answer");
   if (m.unwritable) notes.push("store damaged");
