@@ -33,17 +33,6 @@ static struct group *group_at(struct drill *d, unsigned node, unsigned partition
     return h != NULL ? groups_find(cluster_host_groups(h, partition), partition) : NULL;
 }
 
-/* Grows with each election, also of the cluster log. */
-static uint64_t terms(struct drill *d)
-{
-    uint64_t sum = 0;
-    for (unsigned node = 1; node <= DRILL_NODES; node++)
-        for (unsigned p = 0; p <= d->sim.partitions; p++)
-            if (group_at(d, node, p) != NULL)
-                sum += raft_term(group_raft(group_at(d, node, p)));
-    return sum;
-}
-
 static unsigned partition_of(const struct drill *d, unsigned tag)
 {
     char key[16];
@@ -56,8 +45,8 @@ static bool scene_begin(struct scene *s)
 {
     struct drill *d = s->d;
     drill_next(d);
-    for (uint64_t before = 0; before != terms(d); drill_wait(d, SETTLE_MS))
-        before = terms(d);
+    for (uint64_t before = 0; before != drill_terms(d); drill_wait(d, SETTLE_MS))
+        before = drill_terms(d);
     s->partition = partition_of(d, d->tag);
     for (unsigned node = 1, followers = 0; node <= DRILL_NODES; node++) {
         const struct group *g = group_at(d, node, s->partition);
@@ -298,12 +287,12 @@ static void run(struct world *w, struct workload_counts *ret_counts)
 {
     struct scene s = {.d = drill_new(w, LIMIT_MS)};
     for (unsigned i = 0; i < ARRAY_SIZE(drills) && scene_begin(&s); i++) {
-        uint64_t before = terms(s.d);
+        uint64_t before = drill_terms(s.d);
         world_note(w, s.leader, "leads in busy drill %u", i);
         s.d->name = drills[i].checker;
         drills[i].run(&s);
         drill_wait(s.d, SETTLE_MS);
-        if (!drills[i].faults && terms(s.d) != before)
+        if (!drills[i].faults && drill_terms(s.d) != before)
             world_fail(w, "calm", "an election without a fault, in drill %u", i);
     }
     *ret_counts = (struct workload_counts){.operations = s.d->commands};

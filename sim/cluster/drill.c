@@ -44,6 +44,19 @@ bool drill_coin(struct drill *d)
     return prng_below(&d->random, 2) == 0;
 }
 
+uint64_t drill_terms(struct drill *d)
+{
+    uint64_t sum = 0;
+    for (unsigned node = 1; node <= DRILL_NODES; node++) {
+        struct cluster_host *h = cluster_sim_life(&d->sim, node);
+        for (unsigned p = 0; h != NULL && p <= PARTITIONS; p++) {
+            const struct group *g = groups_find(cluster_host_groups(h, p), p);
+            sum += g != NULL ? raft_term(group_raft(g)) : 0;
+        }
+    }
+    return sum;
+}
+
 /* Waits until `lacks` returns NULL. */
 static void wait_until(struct drill *d, const char *(*lacks)(struct drill *d))
 {

@@ -50,6 +50,8 @@ void drill_next(struct drill *d);
 /* Makes owner[0] the replica that the outsider asks first. Leaves the owners cut off from each
  * other. */
 void drill_find_preferred(struct drill *d);
+/* Grows with each election in the first layer, and of the cluster log. */
+uint64_t drill_terms(struct drill *d);
 bool drill_coin(struct drill *d);
 void drill_wait(struct drill *d, uint64_t ms);
 /* Fails the run with the message `what` if `holds` is false. */

@@ -32,6 +32,7 @@ struct endpoint {
     void *ctx;
     uint32_t changes; /* of `closed` */
     bool closed;
+    uint64_t distance_us;
 };
 
 struct net {
@@ -160,6 +161,7 @@ static void packet_send(struct net *n, unsigned from, unsigned to, struct slice 
 {
     struct link *l = link_at(n, from, to);
     uint64_t delay_us = n->rates.delay_min_us + net_exponential(&l->random, n->rates.delay_mean_us);
+    delay_us += n->endpoint[from].distance_us + n->endpoint[to].distance_us;
     bool reorder = chance(&l->random, n->rates.reorder_permille);
     uint64_t at_us = world_now_us(n->world) + delay_us;
     if (late_us > at_us) {
@@ -238,6 +240,12 @@ void net_reset(struct net *n, unsigned from, unsigned to)
     CHECK(l->blocks > 0);
     l->reset = true;
     l->resets++;
+}
+
+void net_set_distance(struct net *n, unsigned id, uint64_t us)
+{
+    CHECK(id >= 1 && id <= n->endpoints);
+    n->endpoint[id].distance_us = us;
 }
 
 void net_set_closed(struct net *n, unsigned id, bool closed)

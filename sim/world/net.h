@@ -46,6 +46,8 @@ void net_block(struct net *n, unsigned from, unsigned to);
 void net_unblock(struct net *n, unsigned from, unsigned to);
 /* The sender sees this blocked link as down, until its last block is taken away. */
 void net_reset(struct net *n, unsigned from, unsigned to);
+/* Each message to or from the endpoint takes so much longer. */
+void net_set_distance(struct net *n, unsigned id, uint64_t us);
 /* Links to a closed endpoint are down. Each call gives them a new number. */
 void net_set_closed(struct net *n, unsigned id, bool closed);
 uint32_t net_link(const struct net *n, unsigned from, unsigned to); /* as `link` in node/env.h */

@@ -428,6 +428,25 @@ static void test_backlog_gets_no_leadership(void **state)
     rig_end(&rig);
 }
 
+/* The transfer stands for an election that it wins. */
+static void test_leader_with_backlog_hands_over(void **state)
+{
+    start_with_backlog();
+    for (unsigned p = 0; p < partitions; p++) {
+        struct cluster_host *h = cluster_sim_leader(&rig.sim, p);
+        uint64_t to = ring_set_replica(&cluster_view_row(h->shard->view, p)->owners, 1);
+        group_transfer_pinned(groups_find(h->groups, p), to);
+    }
+    for (unsigned ms = 0; backlog_of(1, true) <= FEW; ms++) {
+        assert_true(ms < 1000);
+        rig_run(&rig, 1);
+    }
+    rig_run(&rig, 3000);
+    assert_in_range(backlog_of(1, true), 0, FEW);
+    assert_true(backlog_of(1, false) > FEW);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -443,6 +462,7 @@ int main(void)
         cmocka_unit_test(test_difference_with_who_is_away),
         cmocka_unit_test(test_backlog_gets_no_leadership),
         cmocka_unit_test(test_backlog_is_the_last_choice),
+        cmocka_unit_test(test_leader_with_backlog_hands_over),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
