@@ -4,7 +4,7 @@ static void pause_again(struct world_event *event)
 {
     struct starver *s = container_of(event, struct starver, event);
     uint64_t pause_us = s->pause_ms * (750 + prng_below(&s->random, 250));
-    s->sim->down_us[s->node] = world_now_us(s->sim->world);
+    s->sim->down_us[s->node] = world_now_us(s->sim->world) + pause_us;
     process_pause(s->sim->p[s->node], pause_us);
     world_after(s->sim->world, event, pause_us + s->run_ms * UINT64_C(1000));
 }

@@ -54,19 +54,19 @@ static void hot_home(struct drill *d, unsigned node)
                   draw(d, 150, 400));
 }
 
-static void stalls(struct drill *d, unsigned node)
+static void pauses(struct drill *d, unsigned node)
 {
-    enum { STALL_MS = 8000, EVERY_MS = 13000 };
-    for (unsigned ms = 0; ms < SCENE_MS; ms += EVERY_MS) {
-        process_stall(d->sim.p[node], STALL_MS * UINT64_C(1000));
-        drill_wait(d, EVERY_MS);
-    }
+    struct starver starver;
+    starver_start(&starver, &d->sim, node, 10000, 4000);
+    drill_wait(d, SCENE_MS);
+    starver_stop(&starver);
+    process_resume(d->sim.p[node]);
 }
 
 static void run(struct world *w, struct workload_counts *ret_counts)
 {
     static void (*const scenes[])(struct drill *, unsigned) = {distance, overload, long_scripts,
-                                                               hot_home, stalls};
+                                                               hot_home, pauses};
     struct drill *d = drill_new(w, SCRIPT_MS_MAX);
     struct drill_client *c = drill_open(d, 1);
     unsigned suspect = draw(d, 1, DRILL_NODES);
@@ -95,7 +95,7 @@ static void run(struct world *w, struct workload_counts *ret_counts)
 
 const struct workload workload_suspects = {
     .name = "suspects",
-    .about = "distance, overload, long scripts, a hot home and stalls make no node count as slow",
+    .about = "distance, overload, long scripts, a hot home and pauses make no node count as slow",
     .keeps_rows = "nothing is deleted",
     .alone = run,
 };

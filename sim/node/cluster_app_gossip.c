@@ -53,7 +53,7 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
                      .version_min = 1,
                      .version_max = 1,
                      .reach =
-                         up || now_us - s->down_us[i] < DEAD_US ? CLUSTER_ALIVE : CLUSTER_DEAD},
+                         up || now_us < s->down_us[i] + DEAD_US ? CLUSTER_ALIVE : CLUSTER_DEAD},
             .there_us = up ? heard_us : 0,
             .linked_us = s->linked_us[to][i],
             .address = slice_str(addresses[count]),

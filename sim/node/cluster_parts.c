@@ -20,7 +20,7 @@ static uint64_t part_mono_us(struct env *env)
 static uint64_t part_ran_us(struct env *env)
 {
     const struct env_ops *ops = whole(env)->ops;
-    return (ops->ran_us != NULL ? ops->ran_us : ops->now_mono_us)(whole(env));
+    return ops->ran_us != NULL ? ops->ran_us(whole(env)) : 0;
 }
 
 static uint64_t part_wall_ms(struct env *env)
