@@ -139,10 +139,6 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
         set_command(add_step(h, m->id,
                              "fix the link between node %s and the node that it can't reach", name),
                     "CLUSTER LINKS", "");
-    else if (cluster_view_slow(f->view, m->id))
-        add_step(h, m->id,
-                 "node %s is slow, and gives up its leaderships: check its CPU, memory and network",
-                 name);
 }
 
 /* This node can't tell whether the voters are down or it is cut off from them. */
@@ -388,6 +384,19 @@ static void steps_spread(const struct cluster_facts *f, struct cluster_health *h
     }
 }
 
+/* Comes after the steps that restore health, since the first step is shown as the remedy. */
+static void step_slow(const struct cluster_view *view, struct cluster_health *h)
+{
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(view->state, &count);
+    for (const struct cluster_member *m = members; m < members + count; m++)
+        if (cluster_view_slow(view, m->id))
+            add_step(
+                h, m->id,
+                "node %s is slow, and gives up its leaderships: check its CPU, memory and network",
+                m->name);
+}
+
 void cluster_advise(const struct cluster_facts *f, struct env *links, struct cluster_health *h)
 {
     char text[CLUSTER_REASON_BYTES], build[CLUSTER_REASON_BYTES];
@@ -417,6 +426,8 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, older, "%s", build);
     if (renew && !first)
         add_step(h, cluster_certificate(f).node, "%s", text);
+    if (h->risks != NULL)
+        step_slow(f->view, h);
     if (h->risks != NULL && cluster_redis_mode_step(f->view->state, text))
         add_step(h, 0, "%s", text);
     if (h->risks != NULL && cluster_leader_zone_step(f->view->state, text))

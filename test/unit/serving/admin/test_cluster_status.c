@@ -106,6 +106,18 @@ static void test_slow(void **state)
     fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\n", "+OK\r\n");
 }
 
+/* The page shows the first step as the remedy of the first reason. */
+static void test_slow_is_advised_after_faults(void **state)
+{
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    for (unsigned i = 0; i < node->count; i++)
+        node->shards[i].shard->view->peers[0].slow = true;
+    const char *text = ask_text("STATUS"), *dead = strstr(text, "start node n3");
+    assert_non_null(dead);
+    assert_non_null(strstr(dead, "node n2 is slow"));
+}
+
 static void test_damaged_files(void **state)
 {
     node->node->damaged_files = 3;
@@ -594,6 +606,7 @@ int main(void)
         THREE(test_status),
         THREE(test_disk_hung),
         THREE(test_slow),
+        THREE(test_slow_is_advised_after_faults),
         THREE(test_damaged_files),
         THREE(test_link_broken),
         THREE(test_link_gone),
