@@ -139,11 +139,44 @@ static void test_scrub_unjudged(void **state)
     rig_end(&rig);
 }
 
+static uint64_t elections_of(const struct cluster_host *h)
+{
+    struct groups_counters c;
+    groups_counters(h->groups, &c);
+    return c.elections;
+}
+
+/* A leader that finds itself wrong hands over to the follower that is not slow. */
+static void test_scrub_avoids_slow_node(void **state)
+{
+    for (unsigned node = 1; node <= 3; node++) {
+        rig_start(&rig, 19);
+        for (unsigned i = 1; i <= 3; i++)
+            node_start(&rig, i, 3, true);
+        settle(&rig, 3, 20000);
+        struct cluster_host *slow = cluster_sim_host(&rig.sim, node);
+        slow->cluster->slow = slow->cluster->peer_news = true; /* lasts, since no node probes */
+        rig.loading = true;
+        rig_run(&rig, 5000);
+        rig.loading = false;
+        rig_run(&rig, 1000);
+        scrub(&rig, 30000);
+        uint64_t elections = elections_of(slow);
+        spoil(&rig, 0, true, true);
+        assert_int_equal(scrub(&rig, 30000).differences, 1);
+        settle(&rig, 3, 30000);
+        assert_int_equal(elections_of(slow), elections);
+        check_rows(&rig, 3);
+        rig_end(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scrub),
         cmocka_unit_test(test_scrub_unjudged),
+        cmocka_unit_test(test_scrub_avoids_slow_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* What follows once a node counts as slow. The simulator's workloads `starved` and `suspects` test
  * how it is found. */
 #include "cluster_rig.h"
+#include "store/tier_damage.h"
 
 enum { STEP_MS = 10, SLOW_MS = 300000 };
 
@@ -36,7 +37,7 @@ static void make_slow(unsigned node)
 static int start(void **state)
 {
     rig_start(&rig, 7);
-    rig.sim.probes = true;
+    rig.sim.probes = rig.sim.heals = true;
     for (unsigned node = 1; node <= 3; node++)
         node_start(&rig, node, 3, true);
     settle(&rig, 3, 20000);
@@ -123,6 +124,36 @@ static void test_wrong_clock_avoids_it(void **state)
     assert_int_equal(leads(3), partitions);
 }
 
+static void damage_all(unsigned node)
+{
+    for (unsigned p = 0; p < partitions; p++)
+        tier_damage_mark(host(node)->node->damage, p, TIER_DAMAGE_CURRENT);
+}
+
+static void expect_healed(unsigned node)
+{
+    for (unsigned p = 0; p < partitions; p++)
+        assert_int_equal(host(node)->node->damage->parts[p].below, 0);
+}
+
+/* The second time, only the slow node has whole rows. */
+static void test_others_heal_beside_it(void **state)
+{
+    rig.loading = true;
+    make_slow(1);
+    rig.loading = false;
+    damage_all(2);
+    expect_no_leaderships(1, 20000);
+    expect_healed(2);
+    damage_all(2);
+    damage_all(3);
+    rig_run(&rig, 30000);
+    expect_healed(2);
+    expect_healed(3);
+    assert_int_equal(leads(1), 0);
+    check_rows(&rig, 3);
+}
+
 static void test_still_votes(void **state)
 {
     make_slow(1);
@@ -170,15 +201,11 @@ static void test_can_leave(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_yields_for_five_minutes),
-        TEST(test_setting_ends_the_verdict),
-        TEST(test_lower_id_stays_slow),
-        TEST(test_is_the_last_choice),
-        TEST(test_stopping_node_avoids_it),
-        TEST(test_wrong_clock_avoids_it),
-        TEST(test_still_votes),
-        TEST(test_yields_during_a_move),
-        TEST(test_can_leave),
+        TEST(test_yields_for_five_minutes), TEST(test_setting_ends_the_verdict),
+        TEST(test_lower_id_stays_slow),     TEST(test_is_the_last_choice),
+        TEST(test_stopping_node_avoids_it), TEST(test_wrong_clock_avoids_it),
+        TEST(test_others_heal_beside_it),   TEST(test_still_votes),
+        TEST(test_yields_during_a_move),    TEST(test_can_leave),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
