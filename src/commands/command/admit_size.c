@@ -172,7 +172,7 @@ enum verdict admit_size(struct session *s, struct call *c)
     if (s->eviction_since_us != 0 && f.obstacle != OBSTACLE_LAG &&
         obstacle_of(c->node, c->db, 0) != OBSTACLE_LAG)
         s->eviction_since_us = 0;
-    if (f.obstacle == OBSTACLE_NONE)
+    if (f.obstacle == OBSTACLE_NONE || s->overfills)
         return VERDICT_RUN;
     refuse(c, &f);
     return VERDICT_DONE;

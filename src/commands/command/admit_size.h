@@ -6,7 +6,10 @@
  *
  * The client's node judges a command by its arguments. Only the run of a script, or of an EXEC that
  * also takes elements, tells whether it adds data: these are judged by their write buffer. So is a
- * numbered request in a cluster, whose repeat must get its first reply. Replicas never judge. */
+ * numbered request in a cluster, whose repeat must get its first reply. Replicas never judge.
+ *
+ * A full keyspace is above its limit, and so is its backup. The session of a restore therefore
+ * *overfills*: it waits for eviction, but no command is refused by its arguments. */
 #pragma once
 
 #include "command/admit.h"

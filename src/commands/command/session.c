@@ -423,7 +423,7 @@ void session_reset(struct session *s)
     s->reply.version = 2;
     s->reply.muted = false;
     s->reply_mode = REPLIES_ON;
-    s->no_evict = s->no_touch = false;
+    s->no_evict = s->no_touch = s->overfills = false;
     s->level = CLUSTER_LEVEL_DEFAULT;
     permit_begin(s, false);
     free(s->name);

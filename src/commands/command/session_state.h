@@ -137,6 +137,7 @@ struct session {
     bool provisional_login, certificate_refused;
     uint16_t provisional_number; /* the number passed to SELECT; 0: none */
     bool peer_local, no_evict, no_touch;
+    bool overfills;  /* see admit_size.h */
     uint8_t level;   /* CONSISTENCY: enum cluster_level */
     bool counts_own; /* DBSIZE counts only the slots that this node serves (cluster_client.h) */
     enum reply_mode reply_mode;

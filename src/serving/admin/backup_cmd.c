@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "acl/rights.h"
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "call/handlers.h"
@@ -13,6 +14,8 @@
 #include "command/front_state.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
+#include "command/session_state.h"
+#include "wire/version.h"
 
 #define EVERY_MS_MAX 86400000 /* the longest interval between two points of an archive */
 
@@ -288,6 +291,40 @@ static void report_restored(struct call *c, struct node_backups *b)
         reply_ok(c);
 }
 
+static bool members_let_overfill(const struct cluster_view *view)
+{
+    unsigned count = 0;
+    const struct cluster_member *members =
+        cluster_view_clustered(view) ? cluster_state_members(view->state, &count) : NULL;
+    for (unsigned i = 0; i < count; i++)
+        if (!(members[i].features >> WIRE_FEATURE_OVERFILL & 1))
+            return false;
+    return true;
+}
+
+/* Only a user that could lift a limit may exceed it (command/admit_size.h). */
+static void report_overfill(struct call *c)
+{
+    const struct slice lift[] = {slice_str("KEYSPACE"), slice_str("ALTER"), slice_str("0"),
+                                 slice_str("MAXSIZE"), slice_str("0")};
+    bool on = call_arg_is(c, 3, "on");
+    int arg;
+    if (!on && !call_arg_is(c, 3, "off")) {
+        reply_syntax_error(c);
+    } else if (on && rights_check(c->session->user, command_resolve(lift, 5), lift, 5, &arg) !=
+                         RIGHTS_YES) {
+        reply_error(c,
+                    "NOPERM exceeding a MAXSIZE needs the rights to change it: ~* +keyspace|alter");
+    } else if (on && !members_let_overfill(c->shard->view)) {
+        reply_error(
+            c,
+            "ERR a member runs an older build, which lets no restore exceed a MAXSIZE: upgrade it");
+    } else {
+        c->session->overfills = on;
+        reply_ok(c);
+    }
+}
+
 void cmd_backup_report(struct call *c)
 {
     struct node_backups b = cluster_backups(c->node, c->shard->view);
@@ -309,6 +346,8 @@ void cmd_backup_report(struct call *c)
     } else if (call_arg_is(c, 2, "restoring") &&
                (c->argc == 5 || (c->argc == 6 && call_arg_is(c, 5, "some")))) {
         report_restoring(c, &b);
+    } else if (call_arg_is(c, 2, "overfill") && c->argc == 4) {
+        report_overfill(c);
     } else if (call_arg_is(c, 2, "restored") && c->argc == 4) {
         report_restored(c, &b);
     } else if (call_arg_is(c, 2, "dismissed") && c->argc == 3) {

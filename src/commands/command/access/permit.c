@@ -266,6 +266,7 @@ void permit_login(struct session *s, const struct user *u)
 {
     bool guest = !s->authenticated;
     be(s, u, true);
+    s->overfills = false;
     if (guest && !patterns_allowed(s))
         s->closing = true;
     s->resp.limits.unauthenticated = false;

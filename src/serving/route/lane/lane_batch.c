@@ -464,6 +464,16 @@ static void changes_add(struct run *run)
     }
 }
 
+/* The writes of a restore. The client's node has judged their size, and only it knows whether their
+ * session overfills (command/admit_size.h). */
+static bool may_overfill(const struct lane_request *q)
+{
+    if (q->opened.op != MACHINE_RUN || q->opened.request.number > 0)
+        return false;
+    const struct command *cmd = q->item.command;
+    return cmd->does == DO_set || cmd->does == DO_append || cmd->does == DO_restorerows;
+}
+
 /* Appends the request's result. A stopped run leaves the batch unchanged. */
 static void run_request(struct run *run, struct buffer *result)
 {
@@ -488,7 +498,7 @@ static void run_request(struct run *run, struct buffer *result)
         run_exec(run, result);
     eval_count_ns(b->front, run->rows.place.spent_ns);
     reruns_end(run->reruns, b->front, begin_us);
-    if (admit_size_refuses(&run->rows, b->front->shard)) {
+    if (!may_overfill(run->request) && admit_size_refuses(&run->rows, b->front->shard)) {
         snprintf(b->refusal, sizeof(b->refusal), "%s%s",
                  run->request->opened.op == MACHINE_EXEC ? REFUSAL_EXEC_TEXT "of: " : "",
                  run->rows.refusal.text);
