@@ -144,6 +144,29 @@ const struct resp_reply *keyspaces_details(const struct client *client,
     return NULL;
 }
 
+int keyspaces_check_limit(struct client *client, struct failure *failure, bool *ret_may_evict)
+{
+    REPLY_AUTO struct resp_reply list = {0}, info = {0};
+    char size[NUMBER_SIZE_TEXT_BYTES];
+    int st = client_call_words(client, failure, &list, 3,
+                               (const char *[]){"KEYSPACE", "LIST", "DETAILS"});
+    const struct resp_reply *details = keyspaces_details(client, &list);
+    const char *name = fields_text(details, "name"), *policy = fields_text(details, "policy");
+    bool is_quota = strcmp(policy, "noeviction") == 0;
+    if (is_quota)
+        st = client_call_words(client, failure, &info, 3,
+                               (const char *[]){"KEYSPACE", "INFO", name});
+    int64_t limit = fields_int(&info, "maxsize", 0);
+    if (fields_int(&info, "size", 0) > limit) /* in the words of a refused write */
+        return failure_set(failure, ST_DENIED,
+                           "the server accepts no writes: OOM keyspace %s is limited to %s, and it "
+                           "is full. Delete keys, or raise MAXSIZE with KEYSPACE ALTER",
+                           name, number_format_size(size, (uint64_t)limit));
+    if (st == 0)
+        *ret_may_evict = client_error_is(&list, "NOPERM") || (policy[0] != '\0' && !is_quota);
+    return st;
+}
+
 /* word: SELECT, USE, CREATE, or DB, which creates a keyspace with the number `name`. */
 static int ask(struct client *client, const char *word, const char *name, struct failure *failure)
 {

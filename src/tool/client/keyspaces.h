@@ -35,6 +35,10 @@ const char *keyspaces_current(const struct client *client,
 const struct resp_reply *keyspaces_details(const struct client *client,
                                            const struct resp_reply *list);
 
+/* Returns ST_DENIED if the client's keyspace is a full quota. *ret_may_evict: it is a cache, or the
+ * user may not ask. */
+int keyspaces_check_limit(struct client *client, struct failure *failure, bool *ret_may_evict);
+
 /* Switches the client's keyspace, for later connections too. With `create`, a missing keyspace is
  * created and *ret_created is set. */
 int keyspaces_use(struct client *client, const char *name, bool create, struct failure *failure,

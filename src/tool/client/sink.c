@@ -30,6 +30,7 @@ struct sink {
     void *predict_ctx;
     struct request ring[SINK_REQUESTS_MAX];
     size_t first, count, bytes;
+    bool is_full; /* -OOM has ended the run */
     /* The keyspace that was written last, named as in struct client: */
     int keyspace;
     char keyspace_name[CLIENT_KEYSPACE_BYTES_MAX + 1];
@@ -122,6 +123,7 @@ static int take(struct sink *s, struct resp_reply *reply, struct failure *failur
     if (request->probes && client_error_is(reply, "NEEDCONTEXT")) {
         s->kind = KIND_SIBLINGS;
     } else if (is_fatal(reply)) {
+        s->is_full = client_error_is(reply, "OOM");
         /* a server that is starting is as good as one that can't be reached yet */
         st = failure_set(failure, client_error_is(reply, "LOADING") ? ST_CLOSED : ST_DENIED,
                          "the server accepts no writes: %.*s%s", (int)reply->len, reply->data,
@@ -305,42 +307,53 @@ int sink_put_missing(struct sink *s, const struct sink_write *write, const struc
     return sink_command(s, write->expires_at_ms ? 6 : 4, set, true, mark, failure);
 }
 
-/* One more command for the write before it, once that is answered. */
-static int follow(struct sink *s, size_t argc, const struct slice *argv,
-                  const struct sink_mark *mark, struct failure *failure)
+static int delete_key(struct sink *s, struct slice key, struct failure *failure)
 {
-    int st = sink_finish(s, failure);
-    if (st < 0)
-        return st;
-    connection_queue(s->client->connection, argc, argv);
-    s->ring[(s->first + s->count++) % SINK_REQUESTS_MAX] =
-        (struct request){.mark = *mark, .follows = true};
-    return 0;
+    REPLY_AUTO struct resp_reply reply = {0};
+    int st = client_call(s->client, 2, (struct slice[]){slice_str("DEL"), key}, failure, &reply);
+    if (st == 0 && reply.type == RESP_REPLY_ERROR)
+        st = failure_set(failure, ST_DENIED, "a key that is stored in part can't be deleted: %s",
+                         (const char *)reply.data);
+    return st;
 }
 
 int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_bytes,
                    const struct sink_mark *mark, struct failure *failure)
 {
-    char number[24];
     const struct slice value = write->value;
+    struct sink_write first = *write;
     CHECK(s->predict == NULL);
     CHECK(part_bytes > 0 && part_bytes < value.len);
-    const struct sink_write first = {
-        .key = write->key, .value = slice_make(value.data, part_bytes), .for_good = true};
+    first.value.len = part_bytes;
     int st = sink_put(s, &first, mark, failure);
+    if (st == 0)
+        st = sink_finish(s, failure);
     for (size_t at = part_bytes; st == 0 && at < value.len; at += part_bytes) {
+        REPLY_AUTO struct resp_reply length = {0};
         size_t len = value.len - at < part_bytes ? value.len - at : part_bytes;
-        snprintf(number, sizeof(number), "%zu", at);
-        const struct slice argv[] = {slice_str("SETRANGE"), write->key, slice_str(number),
+        const struct slice argv[] = {slice_str("APPEND"), write->key,
                                      slice_make(value.data + at, len)};
-        st = follow(s, ARRAY_SIZE(argv), argv, mark, failure);
+        st = client_call(s->client, ARRAY_SIZE(argv), argv, failure, &length);
+        if (st == 0 && length.type == RESP_REPLY_ERROR)
+            s->ops->refused(s->ctx, mark, resp_reply_text(&length));
+        if (st == 0 && length.integer != (int64_t)(at + len))
+            return delete_key(s, write->key, failure);
     }
-    if (st == 0 && write->expires_at_ms != 0) {
-        snprintf(number, sizeof(number), "%" PRId64, write->expires_at_ms);
-        const struct slice argv[] = {slice_str("PEXPIREAT"), write->key, slice_str(number)};
-        st = follow(s, ARRAY_SIZE(argv), argv, mark, failure);
+    return st;
+}
+
+void sink_abandon_key(struct sink *s, struct slice key)
+{
+    struct failure ignored; /* the caller reports the first failure */
+    if (!s->is_full || s->predict != NULL)
+        return;
+    for (; s->count > 0; s->count--) {
+        REPLY_AUTO struct resp_reply reply = {0};
+        if (connection_receive(s->client->connection, &ignored, &reply) < 0)
+            return;
     }
-    return st == 0 ? sink_finish(s, failure) : st;
+    sink_reset(s);
+    delete_key(s, key, &ignored);
 }
 
 int sink_finish(struct sink *s, struct failure *failure)

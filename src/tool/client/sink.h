@@ -56,9 +56,9 @@ int sink_put(struct sink *sink, const struct sink_write *write, const struct sin
              struct failure *failure);
 /* Whether writes so far have shown that the client's current keyspace has SIBLINGS. */
 bool sink_adds_siblings(const struct sink *sink);
-/* As sink_put(), for a value that is too long for one command: SET, SETRANGE for each further part,
- * and the expiry last, so that no part outlives the others. Others may read it half written. Not
- * for ttl_ms. */
+/* As sink_put(), for a value that is too long for one command: SET, and APPEND for each further
+ * part. Others may read it half written. If a part is refused, or the key is evicted or expires
+ * between two parts, it is deleted. */
 int sink_put_parts(struct sink *sink, const struct sink_write *write, size_t part_bytes,
                    const struct sink_mark *mark, struct failure *failure);
 /* As sink_put(), but atomically leaves an existing key and its TTL alone. Only for strong
@@ -81,5 +81,8 @@ uint64_t sink_empty_replies(const struct sink *sink);
 
 /* Waits for all answers. */
 int sink_finish(struct sink *sink, struct failure *failure);
+/* If -OOM has ended the run: drops the outstanding answers, and deletes a key that may be stored in
+ * part. */
+void sink_abandon_key(struct sink *sink, struct slice key);
 /* Forgets what is unanswered, to begin anew on another connection. */
 void sink_reset(struct sink *sink);

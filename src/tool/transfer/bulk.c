@@ -24,6 +24,7 @@
 struct bulk {
     struct client *client;
     struct sink *sink;
+    struct witness witness;
     bool unavailable; /* the server has refused step 2, or TMPDIR is unusable */
 
     /* Of the current key: */
@@ -47,7 +48,8 @@ struct bulk {
 struct bulk *bulk_create(struct client *client, struct sink *sink)
 {
     struct bulk *b = mem_alloc(sizeof(*b));
-    *b = (struct bulk){.client = client, .sink = sink, .unavailable = client == NULL};
+    *b = (struct bulk){
+        .client = client, .sink = sink, .witness.client = client, .unavailable = client == NULL};
     return b;
 }
 
@@ -61,8 +63,10 @@ static void forget_key(struct bulk *b)
 
 void bulk_free(struct bulk *b)
 {
-    if (b != NULL)
-        forget_key(b);
+    if (b == NULL)
+        return;
+    forget_key(b);
+    buffer_free(&b->witness.member);
     free(b);
 }
 
@@ -164,7 +168,7 @@ static int store_replayed(void *ctx, const struct entry_view *entry, struct fail
     middle.part.number++;
     middle.part.more = true;
     return interrupt_pending() ? failure_set(failure, ST_AGAIN, "interrupted.")
-                               : part_store(b->sink, b->key, &middle, NULL, failure);
+                               : part_store(b->sink, &b->witness, b->key, &middle, NULL, failure);
 }
 
 static int replay_entry(void *ctx, struct leaf_entry entry)
@@ -298,7 +302,7 @@ static void copy_rows(struct bulk *b, struct entry_view *part, const struct sink
         return;
     part->value.len -= rest.value.len;
     part->part.more = true;
-    b->status = part_store(b->sink, b->key, part, mark, b->failure);
+    b->status = part_store(b->sink, &b->witness, b->key, part, mark, b->failure);
     *part = rest;
     part->part.number++;
     if (take_over(b))
@@ -311,7 +315,10 @@ int bulk_store(struct bulk *b, struct slice key, const struct entry_view *entry,
     struct entry_view part = *entry;
     b->key = key;
     b->failure = failure;
-    b->status = 0;
+    bool has_rows = part.part.kind != PART_STRING && part.part.kind != PART_REFUSED;
+    b->status = has_rows ? witness_enter(&b->witness, b->sink, failure) : 0;
+    if (b->status < 0)
+        return b->status;
     if (part.part.number <= 1)
         begin_key(b, &part);
     if (b->state == BULK_COPIES)
@@ -327,5 +334,9 @@ int bulk_store(struct bulk *b, struct slice key, const struct entry_view *entry,
             replay(b);
         forget_key(b);
     }
-    return b->status < 0 ? b->status : part_store(b->sink, key, &part, mark, failure);
+    if (b->status == 0)
+        b->status = part_store(b->sink, &b->witness, key, &part, mark, failure);
+    if (b->status < 0 && (has_rows || entry->part.number > 1))
+        sink_abandon_key(b->sink, key);
+    return b->status;
 }

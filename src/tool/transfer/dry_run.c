@@ -148,6 +148,9 @@ static int predict(void *ctx, size_t argc, const struct slice *argv, struct buff
         st = d->tried == 0 && !d->is_new ? learn_mode(d, argv[form->key], failure) : 0;
         if (st == 0)
             st = try_rights(d, form, argv, error, failure);
+        bool may_evict;
+        if (st == 0 && d->tried == 0 && !d->is_new && error->len == 0)
+            st = keyspaces_check_limit(d->client, failure, &may_evict);
         d->tried |= st == 0 ? bit : 0;
     }
     const char *text = syntax_error(d, argc, argv);

@@ -142,6 +142,7 @@ void part_maker_free(struct part_maker *m)
 
 struct store {
     struct sink *sink;
+    struct witness *witness;
     struct slice key;
     struct failure *failure;
     int status;
@@ -258,14 +259,17 @@ static void finish_key(struct store *s, const struct entry_view *entry)
         s->status = sink_finish(s->sink, s->failure);
     if (entry->part.kind == PART_REFUSED)
         sink_spoil(s->sink, entry->value);
+    if (s->status == 0 && s->witness != NULL && !sink_is_spoiled(s->sink))
+        s->status = witness_check(s->witness, s->sink, s->key, s->failure);
     if (sink_is_spoiled(s->sink) && (entry->part.number > 1 || entry->part.kind != PART_REFUSED))
         send_pattern(s, "DEL K", (struct slice){0});
 }
 
-int part_store(struct sink *sink, struct slice key, const struct entry_view *entry,
-               const struct sink_mark *mark, struct failure *failure)
+int part_store(struct sink *sink, struct witness *witness, struct slice key,
+               const struct entry_view *entry, const struct sink_mark *mark,
+               struct failure *failure)
 {
-    struct store s = {.sink = sink, .key = key, .failure = failure};
+    struct store s = {.sink = sink, .witness = witness, .key = key, .failure = failure};
     if (entry->part.kind == PART_STRING) {
         const struct sink_write write = {.key = key,
                                          .value = entry->value,
@@ -277,6 +281,8 @@ int part_store(struct sink *sink, struct slice key, const struct entry_view *ent
         if (entry->part.number == 1)
             send_pattern(&s, "DEL K", (struct slice){0});
         send_rows(&s, entry);
+        if (witness != NULL)
+            witness_note(witness, entry);
     }
     if (!entry->part.more)
         finish_key(&s, entry);

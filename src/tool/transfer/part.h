@@ -14,6 +14,7 @@
 #pragma once
 
 #include "client/sink.h"
+#include "transfer/witness.h"
 #include "types/head.h"
 #include "types/stream_id.h"
 
@@ -62,8 +63,10 @@ int part_refuse(struct part_maker *m, const char *format, ...)
 void part_maker_free(struct part_maker *m);
 
 /* Queues the commands for a string or a part, under `key`. The first part deletes the key. The sink
- * answers once for all parts, after the last. A collection that fails is deleted again. */
-int part_store(struct sink *sink, struct slice key, const struct entry_view *entry,
-               const struct sink_mark *mark, struct failure *failure);
+ * answers once for all parts, after the last. A collection that fails is deleted again.
+ * `witness` may be NULL. */
+int part_store(struct sink *sink, struct witness *witness, struct slice key,
+               const struct entry_view *entry, const struct sink_mark *mark,
+               struct failure *failure);
 /* For a summary: the pending entries that part_store() could not restore. */
 void part_append_unclaimed(struct buffer *text, const struct sink *sink);

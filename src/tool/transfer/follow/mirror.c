@@ -9,6 +9,9 @@
 #include "client/sink.h"
 #include "types/rdb_value.h"
 
+#define CHECK_EVERY_MS 1000
+#define CHECK_PART     20 /* of the time, at most: KEYSPACE INFO counts the keys */
+
 /* --- databases --- */
 
 bool mirror_follows(const struct mirror *m, int database)
@@ -43,7 +46,10 @@ static int check_keyspace(struct mirror *m, int database, struct failure *failur
                            "keyspace %s holds keys, and --follow needs an empty one. `torc -n %s "
                            "flushdb` deletes them.",
                            name, name);
-    return 0;
+    if (fields_int(info, "maxsize", 0) == 0)
+        return 0;
+    return evictions_check(&m->evictions[database], &m->applier, target_of(m, database),
+                           EVICTIONS_BEGIN, failure);
 }
 
 /* Called before each write to a database. */
@@ -91,6 +97,7 @@ static int parse_database(struct slice text, struct failure *failure, int *ret_d
 
 int mirror_select(struct mirror *m, struct slice number, struct failure *failure)
 {
+    buffer_clear(&m->deleted);
     return parse_database(number, failure, &m->database);
 }
 
@@ -116,6 +123,11 @@ static int add_write(struct mirror *m, struct failure *failure)
                 "torc: the source ran %.*s, and Torc may order or choose its elements differently. "
                 "Check the move with --verify.\n",
                 (int)w->argv[0].len, (const char *)w->argv[0].data);
+    struct evictions *e = &m->evictions[m->database];
+    e->has_built |= evictions_write_builds(w->argc, w->argv, &m->deleted);
+    if (e->has_built && e->has_exceeded) /* this fails, before the write can spoil a key */
+        return evictions_check(e, &m->applier, target_of(m, m->database), EVICTIONS_DURING,
+                               failure);
     applier_add(&m->applier, target_of(m, m->database), w->argc, w->argv);
     m->writes++;
     m->deletes += slice_is_word(w->argv[0], "del") || slice_is_word(w->argv[0], "unlink") ||
@@ -192,6 +204,7 @@ static int admit_destination(struct mirror *m, size_t at, struct failure *failur
         return failure_set(failure, ST_UNSUPPORTED,
                            "%.*s brings keys from a database that is not copied: use --all.",
                            (int)m->words.argv[0].len, (const char *)m->words.argv[0].data);
+    m->evictions[database].has_built |= m->args->all && slice_is_word(m->words.argv[0], "swapdb");
     return st < 0 ? st : admit(m, database, failure);
 }
 
@@ -277,6 +290,31 @@ int mirror_add_unit(struct mirror *m, struct slice unit, struct failure *failure
     return 0;
 }
 
+/* The last check also covers keyspaces that have got a limit during the move. */
+int mirror_check_evictions(struct mirror *m, enum evictions_moment moment, struct failure *failure)
+{
+    uint64_t begin_ms = now_ms();
+    int st = 0;
+    for (int database = 0; st == 0 && database < MIRROR_DATABASES; database++) {
+        struct evictions *e = &m->evictions[database];
+        if (m->is_known[database] && (moment == EVICTIONS_END ? e->has_built : e->is_cache))
+            st = evictions_check(e, &m->applier, target_of(m, database), moment, failure);
+    }
+    m->next_check_ms = begin_ms + CHECK_EVERY_MS + CHECK_PART * (now_ms() - begin_ms);
+    return st;
+}
+
+int mirror_flush(struct mirror *m, struct failure *failure)
+{
+    struct failure cause; /* Torc refuses RENAME or LSET of a key that it has evicted */
+    int st = applier_flush(&m->applier, failure);
+    if (st == ST_DENIED && mirror_check_evictions(m, EVICTIONS_DURING, &cause) == ST_LIMIT)
+        failure_print(&cause);
+    if (st < 0 || now_ms() < m->next_check_ms)
+        return st;
+    return mirror_check_evictions(m, EVICTIONS_DURING, failure);
+}
+
 /* Each keyspace is asked: WAITAOF does not know which ones an earlier connection has written. */
 int mirror_sync(struct mirror *m, struct failure *failure)
 {
@@ -317,5 +355,6 @@ void mirror_done(struct mirror *m)
 {
     applier_done(&m->applier);
     held_done(&m->held);
+    buffer_free(&m->deleted);
     buffer_free(&m->words.memory);
 }

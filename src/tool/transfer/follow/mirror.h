@@ -5,6 +5,7 @@
 #include "client/args.h"
 #include "transfer/follow/applier.h"
 #include "transfer/follow/commands.h"
+#include "transfer/follow/evictions.h"
 #include "transfer/temp_file.h"
 
 #define MIRROR_DATABASES 32768 /* Torc's numbers */
@@ -26,6 +27,9 @@ struct mirror { /* all zero at first, but for the first three */
     int database;           /* that the source has selected */
     bool has_own_libraries; /* Torc had some before the move */
     bool is_known[MIRROR_DATABASES];
+    struct evictions evictions[MIRROR_DATABASES];
+    struct buffer deleted;  /* for evictions_write_builds() */
+    uint64_t next_check_ms; /* of the evictions */
     struct command_words words;
 };
 
@@ -35,6 +39,9 @@ int mirror_begin(struct mirror *m, struct failure *failure);
 int mirror_load(struct mirror *m, const struct temp_file *snapshot, struct failure *failure);
 /* Adds a result of commands_take_unit() to the applier, which the caller flushes. */
 int mirror_add_unit(struct mirror *m, struct slice unit, struct failure *failure);
+/* Flushes the applier, and checks for evictions now and then. */
+int mirror_flush(struct mirror *m, struct failure *failure);
+int mirror_check_evictions(struct mirror *m, enum evictions_moment moment, struct failure *failure);
 /* Waits until Torc has all applied writes on disk. ST_DENIED: it can't confirm that. */
 int mirror_sync(struct mirror *m, struct failure *failure);
 /* Releases the held TTLs of all keyspaces that were written. */

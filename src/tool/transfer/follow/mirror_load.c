@@ -48,7 +48,7 @@ static int on_command(void *ctx, size_t argc, const struct slice *argv, struct b
     if (st < 0 || l->is_in_unit)
         return st;
     applier_end_unit(applier);
-    return applier_is_full(applier) ? applier_flush(applier, failure) : 0;
+    return applier_is_full(applier) ? mirror_flush(l->mirror, failure) : 0;
 }
 
 static void on_stored(void *ctx, const struct sink_mark *mark)
@@ -103,7 +103,7 @@ static int store_entry(void *ctx, const struct entry_view *entry, struct failure
     struct load *l = ctx;
     int st = check_entry(l, entry, failure);
     if (st == 0)
-        st = part_store(l->sink, entry->key, entry, &no_mark, failure);
+        st = part_store(l->sink, NULL, entry->key, entry, &no_mark, failure);
     l->has_pending |= entry->part.kind == PART_PENDING;
     if (st < 0 || entry->part.more || !l->has_pending)
         return st;
@@ -152,7 +152,7 @@ int mirror_load(struct mirror *m, const struct temp_file *snapshot, struct failu
     progress_start(&l.progress, 0);
     st = read_file(&l, store_entry, failure);
     if (st == 0)
-        st = applier_flush(&m->applier, failure);
+        st = mirror_flush(m, failure);
     progress_end(&l.progress);
     m->writes = m->deletes = 0;
     size_t len = number_format_u64(digits, l.snapshot.stream_database);

@@ -232,7 +232,7 @@ static int apply_received(struct move *m, struct failure *failure, bool *ret_mor
         }
     }
     struct failure why;
-    if (applier_flush(&m->mirror.applier, &why) < 0)
+    if (mirror_flush(&m->mirror, &why) < 0)
         return (*failure = why).status;
     if (st < 0)
         return st;
@@ -357,7 +357,7 @@ static int finish(struct move *m, struct failure *failure)
     if (st == 0 && m->mirror.writes - m->mirror.deletes > changes)
         return failure_set(failure, ST_AGAIN,
                            "interrupted while the source still takes writes, so the two differ.");
-    return st;
+    return st < 0 ? st : mirror_check_evictions(&m->mirror, EVICTIONS_END, failure);
 }
 
 static int copy_stream(struct move *m, struct failure *failure)
