@@ -482,6 +482,8 @@ static void print_restored_json(const struct backup_restore_options *o,
                   o->dry_run ? "true" : "false");
     if (o->only.missing)
         buffer_printf(&text, ",\"kept\":%" PRIu64, done->kept);
+    if (done->evicted > 0)
+        buffer_printf(&text, ",\"evicted\":%" PRIu64, done->evicted);
     buffer_append_str(&text, "}\n");
     print(&text);
 }
@@ -523,6 +525,13 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
     if (options->merge && options->only.missing)
         return failure_set(failure, ST_INVALID,
                            "--merge overwrites existing keys, and --missing keeps them: give one.");
+    if (options->only.replace && (options->merge || options->only.missing))
+        return failure_set(failure, ST_INVALID,
+                           "--replace deletes the existing keys: leave out --merge and --missing.");
+    if (options->only.replace && options->skip_damaged)
+        return failure_set(failure, ST_INVALID,
+                           "--replace would delete keys that a damaged backup can't bring back: "
+                           "use --skip-damaged with --merge.");
     int st = backup_selection_check(&options->only, options->with_users, failure);
     if (st == 0)
         st = at != NULL
@@ -563,7 +572,9 @@ static int restore(struct asked *a, struct failure *failure)
         .only = {.keyspace = args->keyspace_given ? keyspaces_current(a->client, keyspace) : NULL,
                  .into = args->into,
                  .match = args->match,
-                 .missing = args->missing},
+                 .missing = args->missing,
+                 .replace = args->replace},
+        .asker = args->asker,
         .merge = args->merge,
         .dry_run = args->dry_run,
         .json = args->output == OUTPUT_JSON,

@@ -10,7 +10,9 @@
 
 #include "backup/backup_batch.h"
 #include "backup/backup_keyspaces.h"
+#include "backup/backup_limits.h"
 #include "backup/backup_probe.h"
+#include "backup/backup_replace.h"
 #include "backup/backup_settings.h"
 #include "backup/backup_trees.h"
 #include "backup/backup_unfinished.h"
@@ -40,7 +42,8 @@ struct lane {
     struct client own, *client; /* lane 0 uses the caller's client */
     struct sink *sink;
     struct backup_batch batch;
-    struct backup_probe probe; /* for a dry run */
+    struct backup_probe probe;
+    struct backup_weight weight; /* of the planned rows */
     uint64_t planned, expired, kept, siblings_left;
     bool has_named;         /* `named` is set for this keyspace */
     struct sink_mark named; /* the last key reported as losing siblings */
@@ -57,8 +60,12 @@ struct plan {
     bool gets_history;                /* it gets the backup's HISTORY setting, without events */
     bool gets_atomic;                 /* it gets ATOMIC yes */
     bool gets_limit;                  /* it gets the backup's MAXSIZE and POLICY */
+    bool limit_last;                  /* but only after its keys, which exceed it */
+    bool overfills;                   /* see backup/backup_limits.h */
+    bool probes;                      /* count_rows() asks which keys exist */
     bool unused;                      /* no key of it matches, so it is left alone */
     uint64_t rows, overwritten, kept; /* set only by count_rows() */
+    struct backup_load load;
     struct backup_trees *trees;
 };
 
@@ -68,6 +75,7 @@ struct restore {
     const struct backup_manifest *m;
     const struct backup_restore_options *options;
     bool whole; /* all keys are restored */
+    bool is_rerun;
     struct lane lanes[BACKUP_LANES];
     uint64_t total;
     uint64_t ahead_ms; /* the local clock's lead over the target's; 0 if behind */
@@ -206,7 +214,8 @@ static int plan_item(struct lane *lane, const struct backup_item *item, struct f
     int st =
         backup_target_check(&r->target, r->plan->name, r->plan->kind.write > 0, &sent, failure);
     lane->planned++;
-    if (st == 0 && r->options->dry_run && r->plan->kind.keys > 0)
+    backup_weight_add(&lane->weight, item);
+    if (st == 0 && r->plan->probes)
         st = backup_probe_add(&lane->probe, lane->client, item->key, failure);
     return st;
 }
@@ -332,8 +341,14 @@ static int put_rows(struct restore *r, size_t i, bool nodes, struct failure *fai
     const struct backup_walk walk = {.nodes = nodes, .row = nodes ? put_node : put_key, .ctx = r};
     r->plan = &r->plans[i];
     lanes_follow(r);
-    int st = backup_walk(r->store, r->m, &r->m->keyspaces[i], &walk, failure);
-    return st == 0 ? lanes_finish(r, failure) : st;
+    int st = 0;
+    for (unsigned n = 0; n < BACKUP_LANES && r->plan->overfills && st == 0; n++)
+        st = backup_limits_overfill(r->lanes[n].client, true, failure);
+    if (st == 0)
+        st = backup_walk(r->store, r->m, &r->m->keyspaces[i], &walk, failure);
+    if (st == 0)
+        st = lanes_finish(r, failure);
+    return st == 0 && r->plan->overfills ? backup_limits_overfill(r->client, false, failure) : st;
 }
 
 /* --- before anything is written --- */
@@ -351,6 +366,9 @@ static int count_rows(struct restore *r, size_t i, struct failure *failure)
         st = backup_probe_finish(&lane->probe, lane->client, failure,
                                  r->options->only.missing ? &p->kept : &p->overwritten);
         p->rows += lane->planned;
+        p->load.weight.bytes += lane->weight.bytes;
+        p->load.weight.lasting_bytes += lane->weight.lasting_bytes;
+        lane->weight = (struct backup_weight){0};
         lane->planned = 0;
     }
     p->rows -= p->kept;
@@ -401,34 +419,35 @@ static int plan_collections(struct restore *r, size_t i, struct failure *failure
     return st == 0 ? backup_target_check(&r->target, p->name, false, &longest, failure) : st;
 }
 
+/* Whether the target may keep keys that the restore does not write. */
+static bool keeps_keys(const struct backup_restore_options *o)
+{
+    return o->merge || o->only.missing || o->only.match != NULL;
+}
+
 /* A limit is set only where it can't evict keys that the target had before. */
 static int plan_limit(const struct restore *r, const struct backup_keyspace *k, struct plan *p,
                       struct failure *failure)
 {
-    const struct backup_limit *there = &p->kind.limit;
-    if (there->bytes != 0 && strcmp(there->policy, "noeviction") != 0 &&
-        k->sum.rows + k->sum.expiring_rows > 0)
-        return failure_set(
-            failure, ST_UNSUPPORTED,
-            "nothing was restored: keyspace %s has POLICY %s, and could evict keys during the "
-            "restore. Remove its limit first: `torc keyspace alter %s maxsize 0`.",
-            p->name, there->policy, p->name);
-    if (there->bytes != 0 && k->sum.bytes > there->bytes && r->options->only.match == NULL)
-        return failure_set(failure, ST_LIMIT,
-                           "nothing was restored: the keys of keyspace %s exceed its MAXSIZE here. "
-                           "Raise or remove its limit first: `torc keyspace alter %s maxsize 0`.",
-                           p->name, p->name);
-    if (k->limit.bytes == 0 || there->bytes != 0)
-        return 0;
-    p->gets_limit = !p->exists || (r->whole && !r->options->merge && !r->options->only.missing);
+    bool lacks_limit = k->limit.bytes != 0 && p->kind.limit.bytes == 0;
+    p->gets_limit = lacks_limit && (!p->exists || (r->whole && !keeps_keys(r->options)));
     if (p->gets_limit)
         p->kind.limit = k->limit;
-    else
+    else if (lacks_limit)
         fprintf(stderr,
                 "torc: keyspace %s has a size limit in the backup, and stays without one. To set "
                 "it: `torc keyspace alter %s maxsize %" PRIu64 " policy %s`.\n",
                 p->name, p->name, k->limit.bytes, k->limit.policy);
-    return 0;
+    if (p->kind.limit.bytes == 0 || p->load.weight.bytes == 0)
+        return 0;
+    p->load.own_limit_bytes = k->limit.bytes;
+    p->load.adds_to_others =
+        keeps_keys(r->options) && p->rows > 0 && p->kind.keys > p->overwritten + p->kept;
+    p->load.by_script =
+        r->options->only.missing && p->kind.ttl_s > 0 && p->load.weight.lasting_bytes > 0;
+    int st = backup_limits_check(r->client, &p->load, &p->kind, failure, &p->overfills);
+    p->limit_last = p->gets_limit && !p->overfills && p->load.weight.bytes > k->limit.bytes;
+    return p->limit_last && st == ST_LIMIT ? 0 : st;
 }
 
 /* Rereads the pages only if rows must be counted, or a row may be too long. A long row matters only
@@ -438,7 +457,7 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     const struct backup_restore_options *o = r->options;
     const struct backup_keyspace *k = &r->m->keyspaces[i];
     struct plan *p = &r->plans[i];
-    p->name = backup_selection_target(&o->only, k->name);
+    p->name = p->load.keyspace = backup_selection_target(&o->only, k->name);
     int st = backup_target_keyspace(r->client, p->name, failure, &p->kind);
     if (st < 0 && st != ST_NOTFOUND)
         return st;
@@ -461,7 +480,7 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     /* Setting PARTITIONS 1 flushes the keyspace. So it must be empty, with no concurrent writers
      * expected. */
     p->gets_home = p->exists && k->one_partition && !p->kind.one_partition && p->kind.write == 0 &&
-                   p->kind.keys == 0 && !o->merge && o->only.match == NULL && !o->only.missing;
+                   (p->kind.keys == 0 || o->only.replace) && !keeps_keys(o);
     p->kind.one_partition |= p->gets_home;
     /* A copy under another name must not take the original's clients. */
     p->gets_number = k->number != 0 && p->kind.number == 0 && strcmp(p->name, k->name) == 0;
@@ -474,10 +493,13 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     st = plan_collections(r, i, failure);
     if (st < 0)
         return st;
-    bool counts =
-        o->dry_run || o->only.match != NULL || !backup_target_takes(&r->target, &r->m->longest);
+    bool weighs =
+        !o->rows_only && (k->limit.bytes != 0 || p->kind.limit.bytes != 0 || o->only.replace);
+    p->probes = p->kind.keys > 0 && (o->dry_run || (p->kind.limit.bytes != 0 && keeps_keys(o)));
+    bool counts = weighs || o->dry_run || o->only.match != NULL ||
+                  !backup_target_takes(&r->target, &r->m->longest);
     st = counts ? count_rows(r, i, failure) : 0;
-    r->total += counts ? p->rows : rows;
+    r->total += counts ? p->rows + p->kept : rows;
     p->unused = o->only.match != NULL && p->rows + p->kept == 0;
     if (st < 0 || p->unused || o->rows_only)
         return st;
@@ -511,11 +533,17 @@ static int check_allowed(struct restore *r, struct failure *failure)
     int st = backup_unfinished_get(r->client, failure, &other);
     if (st < 0)
         return st;
-    if (other.id == backup_selection_id(&o->only, r->m->moment_ms)) {
+    r->is_rerun = other.id == backup_selection_id(&o->only, r->m->moment_ms);
+    if (r->is_rerun) {
         fprintf(stderr, "torc: this restore was begun before and has not finished: %s.\n",
                 o->only.missing ? "it continues" : "all its keys are written again");
         return 0;
     }
+    struct backup_selection plain = o->only;
+    plain.replace = false;
+    if (o->only.replace && (other.id == backup_selection_id(&o->only, other.moment_ms) ||
+                            other.id == backup_selection_id(&plain, other.moment_ms)))
+        return 0; /* it deletes all that the other one has written */
     utc_text(other.moment_ms, moment);
     /* Backups continue during a restore of selected keys, so a rerun may pick a newer backup. */
     if (!r->whole && other.id == backup_selection_id(&o->only, other.moment_ms))
@@ -530,8 +558,9 @@ static int check_allowed(struct restore *r, struct failure *failure)
             "nothing was restored: another restore, of keys of %s, has not finished. "
             "Wait for it, run it again, or give it up: `torc BACKUP REPORT DISMISSED`.",
             moment);
-    st = o->merge || o->only.missing ? 0
-                                     : backup_keyspaces_check_empty(r->client, &o->only, failure);
+    st = o->merge || o->only.missing || o->only.replace
+             ? 0
+             : backup_keyspaces_check_empty(r->client, &o->only, failure);
     if (st == 0 && other.id != 0)
         fprintf(
             stderr,
@@ -539,6 +568,27 @@ static int check_allowed(struct restore *r, struct failure *failure)
             "place in the server's status.\n",
             moment);
     return st;
+}
+
+static int plan_replace(struct restore *r, struct failure *failure)
+{
+    struct backup_replace replace = {.m = r->m,
+                                     .options = r->options,
+                                     .target = &r->target,
+                                     .keys = r->total,
+                                     .is_rerun = r->is_rerun};
+    for (size_t i = 0; i < r->m->keyspace_count; i++) {
+        const struct backup_keyspace *k = &r->m->keyspaces[i];
+        const struct plan *p = &r->plans[i];
+        unsigned copies = p->kind.replicas != 0 ? p->kind.replicas : r->target.replicas;
+        copies = copies < r->target.members ? copies : r->target.members;
+        for (size_t n = 0; n < k->page_count; n++)
+            replace.stored_bytes += k->pages[n].stored_bytes * (copies != 0 ? copies : 1);
+        replace.weight_bytes += p->load.weight.bytes;
+        replace.has_ttls |= p->kind.ttl_s != 0 || k->ttl_ms != 0;
+        replace.has_siblings |= p->kind.siblings;
+    }
+    return backup_replace_check(r->client, &replace, failure);
 }
 
 /* A dry run says what --merge would overwrite, and then fails as the restore would. */
@@ -555,6 +605,8 @@ static int plan(struct restore *r, struct failure *failure)
         if (st == 0 && r->whole && !r->options->rows_only)
             st = backup_settings_tell(r->client, &r->target, r->m,
                                       r->options->json ? stderr : stdout, failure);
+        if (st == 0 && allowed == 0 && r->options->only.replace)
+            st = plan_replace(r, failure);
     }
     if (st == 0 && allowed < 0)
         *failure = refusal;
@@ -563,17 +615,45 @@ static int plan(struct restore *r, struct failure *failure)
 
 /* --- writing --- */
 
-/* A whole restore sets TTLs after the rows, in set_ttl(). A restore of selected keys sets the TTL
- * at creation: it never alters an existing keyspace's TTL, so a rerun could not add it. */
-static int create_keyspaces(struct restore *r, struct failure *failure)
+static int set_limit(struct restore *r, size_t i, bool last, struct failure *failure)
+{
+    struct plan *p = &r->plans[i];
+    if (!p->gets_limit || p->limit_last != last)
+        return 0;
+    p->gets_limit = false;
+    p->kind.limit = r->m->keyspaces[i].limit;
+    return backup_keyspace_set_limit(r->client, p->name, &p->kind.limit, failure);
+}
+
+/* Deletes the keys of those keyspaces. */
+static int set_homes(struct restore *r, struct failure *failure)
 {
     int st = 0;
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
         if (r->plans[i].gets_home)
             st = backup_keyspace_set_home(r->client, r->plans[i].name, failure);
-        else if (!r->plans[i].exists && !r->plans[i].unused)
-            st = backup_keyspace_create(r->client, &r->target, &r->m->keyspaces[i],
-                                        r->plans[i].name, !r->whole, failure);
+    return st;
+}
+
+static int delete_keys(struct restore *r, struct failure *failure)
+{
+    int st = set_homes(r, failure);
+    return st < 0 ? st : backup_replace_delete(r->client, &r->options->only, failure);
+}
+
+/* A whole restore sets TTLs after the rows, in set_ttl(). A restore of selected keys sets the TTL
+ * at creation: it never alters an existing keyspace's TTL, so a rerun could not add it. */
+static int create_keyspaces(struct restore *r, struct failure *failure)
+{
+    int st = r->options->only.replace ? 0 : set_homes(r, failure);
+    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++) {
+        if (r->plans[i].exists || r->plans[i].unused)
+            continue;
+        st = backup_keyspace_create(r->client, &r->target, &r->m->keyspaces[i], r->plans[i].name,
+                                    !r->whole, failure);
+        if (st == 0)
+            st = set_limit(r, i, false, failure);
+    }
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
         if (r->plans[i].gets_number && !r->plans[i].unused)
             st = backup_keyspace_set_number(r->client, r->plans[i].name, r->plans[i].kind.number,
@@ -610,7 +690,7 @@ static int restore_keyspace(struct restore *r, size_t i, struct failure *failure
     struct plan *p = &r->plans[i];
     bool created;
     int st = keyspaces_use(r->client, p->name, false, failure, &created);
-    if (st == 0 && !p->exists)
+    if (st == 0 && (!p->exists || p->kind.limit.bytes != 0))
         st = backup_target_keyspace(r->client, p->name, failure, &p->kind);
     if (st == 0 && k->collections)
         st = put_rows(r, i, true, failure);
@@ -671,6 +751,10 @@ static int write_all(struct restore *r, struct failure *failure)
         st = backup_unfinished_begin(r->client, only, r->m->moment_ms, failure, &recorded);
     if (st < 0)
         return st;
+    CHECK(recorded || !only->replace);
+    st = only->replace ? delete_keys(r, failure) : 0;
+    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
+        st = set_limit(r, i, false, failure);
     progress_start(&r->progress, 0);
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
         st = r->plans[i].unused ? 0 : restore_keyspace(r, i, failure);
@@ -678,9 +762,7 @@ static int write_all(struct restore *r, struct failure *failure)
     if (st == 0 && r->whole)
         st = backup_settings_put(r->client, &r->target, r->m, failure);
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
-        if (r->plans[i].gets_limit) /* last, so that all keys get in */
-            st = backup_keyspace_set_limit(r->client, r->plans[i].name, &r->m->keyspaces[i].limit,
-                                           failure);
+        st = set_limit(r, i, true, failure);
     if (st == 0 && recorded)
         st = backup_unfinished_end(r->client, only, r->m->moment_ms, failure);
     if (st < 0 && !r->options->rows_only)
@@ -732,6 +814,8 @@ int backup_restore(struct client *client, struct store *store, const struct back
         counts.trees_hash += found.hash;
         backup_trees_free(plans[i].trees);
     }
+    for (size_t i = 0; i < m->keyspace_count && st == 0 && !options->dry_run; i++)
+        counts.evicted += backup_limits_tell_evictions(client, &plans[i].load, &plans[i].kind);
     if (options->with_users && options->dry_run)
         counts.users = count_users(m);
     else if (options->with_users && st == 0)

@@ -1,11 +1,12 @@
 /* torc backup restore: writes the rows of a backup to a server or cluster of any size. A trial
  * restore also compares the result with the backup. The steps of a restore:
  *
- *   1. Checks, which change nothing. A dry run ends here.
+ *   1. Checks, which change nothing. A dry run ends here, and --replace asks.
  *   2. Keyspaces are created (backup/backup_keyspaces.h). If one is refused, no key is restored.
  *      Sessions of numbered requests are ended, as a backup does not record their answers.
  *      Function libraries are loaded, and replace those of the same names.
- *   3. The target records that a restore has begun (backup/backup_unfinished.h).
+ *   3. The target records that a restore has begun (backup/backup_unfinished.h). Only then does
+ *      --replace delete keys (backup/backup_replace.h). Limits are set (backup/backup_limits.h).
  *   4. For each keyspace, the tree nodes of collections are written (backup/backup_trees.h),
  *      then the keys. The cluster's settings follow (backup/backup_settings.h).
  *   5. The record of step 3 is removed.
@@ -26,6 +27,7 @@
 
 #include "backup/backup_selection.h"
 #include "backup/backup_verify.h"
+#include "client/question.h"
 
 struct backup_restore_options {
     struct backup_selection
@@ -35,6 +37,7 @@ struct backup_restore_options {
     bool json;         /* print only JSON on stdout */
     bool skip_damaged; /* backup_restore()'s caller has run backup_skip_damaged() */
     bool with_users;
+    const struct asker *asker; /* for --replace, as in struct args */
     bool rows_only; /* for a trial: ignore modes and replicas; write siblings as one string */
 };
 
@@ -45,6 +48,7 @@ struct backup_restored {
     uint64_t damaged;       /* collections that were left out */
     uint64_t siblings_left; /* values that were left out, as their key had too many */
     uint64_t trees_hash;    /* sum of all keyspaces' backup_trees_summary() hashes */
+    uint64_t evicted;       /* by the caches that got keys */
     uint64_t libraries;
     unsigned users;
     struct backup_missing missing;

@@ -37,6 +37,10 @@ int backup_selection_check(const struct backup_selection *s, bool with_users,
                            "--into must be 0 to %d, or a name of 1 to %d letters, digits and . _ : "
                            "-, not \"%.80s\".",
                            KEYSPACES_NUMBERED - 1, CLIENT_KEYSPACE_BYTES_MAX, s->into);
+    if (s->replace && s->match != NULL)
+        return failure_set(failure, ST_INVALID,
+                           "--replace deletes whole keyspaces, so it takes no --match. --merge "
+                           "overwrites the keys that match, and deletes none.");
     if (with_users && !backup_selection_is_all(s))
         return failure_set(failure, ST_INVALID,
                            "--with-users is for a whole restore: with %s only keys are restored.",
@@ -101,5 +105,7 @@ uint64_t backup_selection_id(const struct backup_selection *s, uint64_t moment_m
     }
     if (s->missing) /* or a run without it would count as a rerun, and overwrite keys */
         buffer_append_u8(&text, 1);
+    if (s->replace)
+        buffer_append_u8(&text, 2);
     return hash_murmur3(0, text.data, text.len) >> 1 | 1;
 }

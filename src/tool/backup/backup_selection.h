@@ -9,6 +9,7 @@ struct backup_selection { /* the strings are borrowed */
     const char *into;     /* that keyspace's name in the target; NULL: unchanged */
     const char *match;    /* a glob pattern; NULL: all keys */
     bool missing;         /* only keys that the target lacks when they arrive */
+    bool replace;         /* the target's keys are deleted first (backup/backup_replace.h) */
 };
 
 bool backup_selection_is_all(const struct backup_selection *s);

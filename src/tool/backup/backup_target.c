@@ -9,7 +9,7 @@
 #include "client/keyspaces.h"
 #include "client/quote.h"
 
-#define WORDS_BYTES     20 /* command overhead: SET, PXAT and a time, or SETRANGE and an offset */
+#define WORDS_BYTES     20 /* command overhead: SET, PXAT and a time */
 #define KEY_SHOWN_BYTES 60
 
 static void learn_cluster(struct client *client, struct backup_target *t)
@@ -84,6 +84,8 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
             .spreading = strcmp(fields_text(&reply, "spreading"), "copying") == 0,
             .siblings = fields_int(&reply, "siblings", 0) == 1,
             .limit = limit_of(&reply),
+            .size_bytes = (uint64_t)fields_int(&reply, "size", 0),
+            .evictions = (uint64_t)fields_int(&reply, "evicted_keys", 0),
         };
     resp_reply_free(&reply);
     return st;
@@ -218,7 +220,7 @@ int backup_target_check(const struct backup_target *t, const char *keyspace, boo
     uint64_t limit = t->command_bytes_max, needed = item->value.len;
     if (item->form != BACKUP_STRING || t->conditional) /* these can't be written in parts */
         needed += item->key.len + BACKUP_COMMAND_BYTES;
-    else if (quorum) /* quorum keyspaces have no SETRANGE */
+    else if (quorum) /* quorum keyspaces have no APPEND */
         needed += item->key.len + WORDS_BYTES;
     if (item->key.len > t->limits.key_bytes_max) {
         setting = "key-bytes-max";

@@ -23,7 +23,8 @@ struct backup_target_keyspace {
     bool one_partition; /* PARTITIONS 1 */
     bool siblings, atomic;
     struct backup_limit limit;
-    bool spreading; /* its home is being copied to all partitions */
+    uint64_t size_bytes, evictions; /* 0 without a limit */
+    bool spreading;                 /* its home is being copied to all partitions */
 };
 
 /* Queries the server. Limits that it does not report count as unlimited. */

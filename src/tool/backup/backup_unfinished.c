@@ -36,11 +36,11 @@ int backup_unfinished_begin(struct client *client, const struct backup_selection
     snprintf(moment, sizeof(moment), "%" PRIu64, moment_ms);
     snprintf(id, sizeof(id), "%" PRIu64, backup_selection_id(s, moment_ms));
     int st =
-        client_call_words(client, failure, &reply, backup_selection_is_all(s) ? 5 : 6,
+        client_call_words(client, failure, &reply, backup_selection_is_all(s) || s->replace ? 5 : 6,
                           (const char *[]){"BACKUP", "REPORT", "RESTORING", moment, id, "SOME"});
     if (st < 0)
         return st;
-    if (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM"))
+    if (!s->replace && (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM")))
         fprintf(stderr,
                 "torc: if this restore is interrupted, the server's status will not say so. It "
                 "refuses BACKUP REPORT RESTORING: %.*s\n",

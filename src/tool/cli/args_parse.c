@@ -311,6 +311,9 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_MISSING:
         args->missing = true;
         return 0;
+    case OPTION_REPLACE:
+        args->replace = true;
+        return 0;
     case OPTION_RESTORE:
         args->restore = true;
         return 0;
@@ -576,6 +579,7 @@ static int parse(int argc, char **argv, struct failure *failure, struct args *ar
     args->action = is_command ? ARGS_COMMAND : verbs_find(argc - at, argv + at);
     if (args->action != ARGS_COMMAND)
         return parse_verb(args, argc, argv, at, failure);
+    args->is_literal = is_command;
     if (!is_command)
         redirect_to_help(args);
     st = is_command ? 0 : check_delete(args, failure);

@@ -10,6 +10,7 @@
 #include "cli/args_parse.h"
 #include "cli/docs.h"
 #include "cli/follow.h"
+#include "cli/misplaced.h"
 #include "cli/paging.h"
 #include "cli/tolerance.h"
 #include "cli/verbs.h"
@@ -133,8 +134,6 @@ static int make_request(const struct args *args, struct client *client, struct b
                         struct slice *argv, struct failure *failure)
 {
     size_t argc = (size_t)args->operand_count, from_stdin = 0;
-    for (size_t i = 0; i < argc; i++)
-        argv[i] = slice_str(args->operands[i]);
     bool dashes = !takes_dash(argv[0]);
     for (size_t i = 1; i < argc && dashes; i++) {
         if (strcmp(args->operands[i], "-") != 0)
@@ -223,6 +222,14 @@ static void advise_host(size_t argc, const struct slice *argv, const struct resp
                 (const char *)argv[0].data, (unsigned)port);
 }
 
+static int answer_option(struct client *client, const struct slice *argv, size_t at)
+{
+    struct docs *docs = NULL;
+    int code = misplaced_answer(client, &docs, argv, at, "put `--` before the command");
+    docs_free(docs);
+    return code;
+}
+
 int oneshot_run(const struct args *args, struct client *client)
 {
     if (strcmp(args->operands[0], "help") == 0)
@@ -232,6 +239,12 @@ int oneshot_run(const struct args *args, struct client *client)
     BUFFER_AUTO struct buffer input = {0};
     size_t argc = (size_t)args->operand_count + (args->stdin_last ? 1 : 0);
     MEM_AUTO struct slice *argv = mem_zalloc(argc * sizeof(argv[0]));
+    for (int i = 0; i < args->operand_count; i++)
+        argv[i] = slice_str(args->operands[i]);
+    bool is_typed = !args->is_literal && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+    size_t misplaced = is_typed ? misplaced_find((size_t)args->operand_count, argv) : 0;
+    if (misplaced != 0)
+        return answer_option(client, argv, misplaced);
     int st = make_request(args, client, &input, argv, &failure);
     if (st == 0 && refuse_stream(argv[0], &failure))
         st = failure.status;

@@ -16,6 +16,7 @@
 #include "cli/docs.h"
 #include "cli/editor.h"
 #include "cli/follow.h"
+#include "cli/misplaced.h"
 #include "cli/offers.h"
 #include "cli/oneshot.h"
 #include "cli/tolerance.h"
@@ -409,8 +410,23 @@ static void run_repeatedly(struct repl *r, int64_t times, size_t argc, const str
     }
 }
 
+/* Returns true if a typed line has an option of torc outside quotes, and must not be sent. */
+static bool answer_option(struct repl *r, struct slice line, size_t argc, const struct slice *argv)
+{
+    BUFFER_AUTO struct buffer bare = {0};
+    size_t at = r->editor != NULL ? misplaced_find(argc, argv) : 0;
+    if (at == 0)
+        return false;
+    buffer_append_u8(&bare, ' ');
+    buffer_append_slice(&bare, argv[at]);
+    if (memmem(line.data, line.len, bare.data, bare.len) == NULL)
+        return false;
+    misplaced_answer(r->client, &r->docs, argv, at, "put it in quotes");
+    return true;
+}
+
 /* Returns false when it was the last line. */
-static bool run_words(struct repl *r, size_t argc, const struct slice *argv)
+static bool run_words(struct repl *r, struct slice line, size_t argc, const struct slice *argv)
 {
     int64_t repeat = 1;
     if (argc > 1 && number_parse_i64(argv[0], &repeat) == 0) {
@@ -434,7 +450,7 @@ static bool run_words(struct repl *r, size_t argc, const struct slice *argv)
                                           : "this is answered with a stream, which torc does not "
                                             "follow: use redis-cli.");
         print_failure(r, &failure);
-    } else if (!run_verb(r, argc, argv)) {
+    } else if (!run_verb(r, argc, argv) && !answer_option(r, line, argc, argv)) {
         run_repeatedly(r, repeat, argc, argv);
     }
     interrupt_clear();
@@ -457,7 +473,7 @@ static bool run_line(struct repl *r, struct slice line)
     if (words.count > 0) {
         if (r->editor != NULL && !repl_is_secret(words.count, words.items))
             editor_remember(r->editor, line);
-        more = run_words(r, words.count, words.items);
+        more = run_words(r, line, words.count, words.items);
     }
     quote_args_free(&words);
     fflush(stdout);

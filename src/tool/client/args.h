@@ -71,6 +71,7 @@ struct args {
     uint64_t timeout_ms;
     enum args_output output;
     bool no_newline;
+    bool is_literal; /* the command follows `--` */
     bool stdin_last; /* the last argument comes from the standard input */
 
     enum args_file_format format;
@@ -89,6 +90,7 @@ struct args {
     const char *from, *cursor_file; /* NULL: not said */
     struct bench_options bench;
     bool merge, missing, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
+    bool replace;
     const char *key_file, *endpoint_url;
     const char *into;  /* of backup restore: a keyspace; NULL: not said */
     const char *at;    /* a point in time; NULL: not said */

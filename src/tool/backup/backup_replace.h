@@ -1,0 +1,26 @@
+/* torc backup restore --replace: deletes the keys of all keyspaces, or of the selected one.
+ *
+ * Whatever can be known to make the restore fail is checked before that. The checks of any restore
+ * come first: pages, lengths and quotas. This module adds the user's rights and the free space. The
+ * space is an estimate from the backup's compressed size. */
+#pragma once
+
+#include "backup/backup_restore.h"
+#include "backup/backup_target.h"
+
+struct backup_replace {
+    const struct backup_manifest *m;
+    const struct backup_restore_options *options;
+    const struct backup_target *target;
+    uint64_t keys, weight_bytes; /* to be restored */
+    uint64_t stored_bytes;       /* their pages, times their replicas */
+    bool has_ttls, has_siblings; /* some keyspace has a default TTL, or SIBLINGS */
+    bool is_rerun;               /* an earlier run has passed the checks, and may have deleted */
+};
+
+/* Changes nothing. Asks on a terminal; a dry run prints what would be deleted instead. */
+int backup_replace_check(struct client *client, const struct backup_replace *r,
+                         struct failure *failure);
+/* The selected keyspace must exist. */
+int backup_replace_delete(struct client *client, const struct backup_selection *only,
+                          struct failure *failure);
