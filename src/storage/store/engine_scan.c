@@ -400,8 +400,12 @@ void engine_scans_turn(struct engine *e)
         return;
     if (!table_ordered_ready(e->table) && !table_ordered_step(e->table, ENGINE_ORDER_ROWS))
         return;
-    for (struct list_node *node; (node = list_pop_front(&e->scans_waiting)) != NULL;)
-        start(list_entry(node, struct scan_impl, link));
+    for (struct list_node *node; (node = list_pop_front(&e->scans_waiting)) != NULL;) {
+        struct scan_impl *s = list_entry(node, struct scan_impl, link);
+        if (s->ask.weigh_head != NULL) /* else a slow build is repeated for each page */
+            e->ordered_also_until_ms = e->now_ms + ORDERED_UPKEEP_MS;
+        start(s);
+    }
     if (e->now_ms < e->ordered_until_ms)
         return;
     if (e->now_ms >= e->ordered_also_until_ms) {

@@ -231,6 +231,28 @@ static void test_scan_cancel(void **state)
     finish(&f);
 }
 
+static uint64_t weightless(struct slice key, struct slice value)
+{
+    return 0;
+}
+
+static void test_eviction_keeps_an_index_that_took_long(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    put(&f, "a", "1");
+    struct scanner s = scanner_of(&f);
+    s.scan.weigh_head = weightless;
+    engine_scan(f.e, &s.scan);
+    assert_int_equal(s.calls, 0);
+    f.now_ms += 11000;
+    turns_and_work(&f);
+    assert_int_equal(s.calls, 1);
+    assert_true(table_ordered_ready(f.e->table));
+    engine_scan_free(&s.scan);
+    finish(&f);
+}
+
 static bool always(void *ctx)
 {
     return true;
@@ -437,6 +459,7 @@ int main(void)
         cmocka_unit_test(test_scan_cold_without_limit),
         cmocka_unit_test(test_scan_limits),
         cmocka_unit_test(test_scan_cancel),
+        cmocka_unit_test(test_eviction_keeps_an_index_that_took_long),
         cmocka_unit_test(test_dead_rows_are_cleared_away),
         cmocka_unit_test(test_page_ends_at_dead_rows),
         cmocka_unit_test(test_pages_clear_dead_rows_away),
