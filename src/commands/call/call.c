@@ -8,6 +8,7 @@
 #include "call/history_notes.h"
 #include "call/host.h"
 #include "call/key_lists.h"
+#include "call/key_use.h"
 #include "call/place.h"
 #include "call/refusal.h"
 #include "group/group.h"
@@ -168,6 +169,8 @@ static inline __attribute__((always_inline)) int read_counted(struct call *c, co
         return cold(c, key);
     if (likely(!placed)) /* else what is applied is committed: no reply waits for it */
         gate_read(c, key);
+    if (st == 0)
+        key_use(c, key);
     if (st == 0 && unlikely(record_typed(ret_record)) &&
         unlikely(head_due_ms(ret_record->value) != 0) &&
         head_has_expired(ret_record->value, c->now_ms))

@@ -12,6 +12,7 @@ struct call_host {
     void (*error_replied)(struct call *c, struct slice text);
     /* NULL if the disk has space for `bytes`, else the error's text. */
     const char *(*room_refusal)(struct call *c, uint64_t bytes);
+    bool (*no_touch)(const struct call *c); /* its client has CLIENT NO-TOUCH on */
 };
 
 static inline struct call_host *call_host(const struct call *c)

@@ -58,7 +58,8 @@ struct call_place {
     uint64_t spent_ns;        /* time used by scripts and long commands, which share one limit */
     uint64_t asked_ms;        /* of a read: when it first found the log's time behind; 0: never */
     bool counts_errors;       /* count errors in INFO, since replies go straight to a client */
-    bool scouts; /* the rows are guesses (txn_overlay_scout()): log and count nothing */
+    bool scouts;   /* the rows are guesses (txn_overlay_scout()): log and count nothing */
+    bool no_touch; /* its reads are no use of a key: key_use.h */
     bool local;
     bool late; /* a row has expired by the clock but not by the log: MACHINE_LATE */
     bool odd;  /* the handler used a key that prepare() did not see */

@@ -62,6 +62,7 @@ static void run_dry(struct read_ahead *a, struct call c)
                   .bulk_bytes_max = VALUE_BYTES_MAX,
                   .scratch = &scratch,
                   .random = &random,
+                  .no_touch = true,
                   .spent_ns = INT64_MAX}, /* so a long run ends at its first check of the time */
         .ahead = a,
     };

@@ -145,6 +145,13 @@ static void key_written(struct call *c, const struct key *key)
     tracking_key_written(c, key);
 }
 
+static bool no_touch(const struct call *c)
+{
+    if (c->session != NULL)
+        return c->session->no_touch;
+    return c->script != NULL && c->script->client != NULL && c->script->client->no_touch;
+}
+
 static const char *room_refusal(struct call *c, uint64_t bytes)
 {
     return admit_room_refusal(c, reserve_need_of(c->command), bytes);
@@ -160,6 +167,7 @@ struct front *front_create(struct front_group *group, struct shard *shard)
         .key_written = key_written,
         .error_replied = error_replied,
         .room_refusal = room_refusal,
+        .no_touch = no_touch,
     };
     f->group = group;
     f->shard = shard;

@@ -43,10 +43,11 @@ struct session_host_ops {
     uint64_t (*unread_bytes)(void *host);
 };
 
-struct session_client { /* lets another shard see that a session's client has gone */
+struct session_client { /* what another shard may see of a session's client */
     bool (*gone)(int fd);
     int fd;
     bool closed; /* atomic: the session has ended */
+    bool no_touch;
 };
 
 enum session_state {

@@ -21,6 +21,7 @@ struct machine {
     struct buffer scratch, argv, keys; /* argv holds struct slice; keys holds struct call_key */
     struct cold_keys cold;             /* the cold rows that the last read needed */
     uint64_t asked_ms;                 /* call_place.asked_ms for the next machine_read() */
+    bool no_touch;                     /* likewise */
     uint64_t read_ns;     /* the time of the last command that machine_read() ran, if it was long */
     enum machine_way way; /* how to run the commands last seen by machine_each_need() */
     /* A cache that saves apply() from decoding again. It is keyed by the address of the bytes, so

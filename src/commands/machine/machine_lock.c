@@ -393,6 +393,8 @@ static void lock_result(struct machine *m, struct group_apply *apply,
         struct key key = step_row_key(m, apply->group, &k);
         key.header_only = (k.flags & MACHINE_KEY_BARE) != 0;
         int st = group_get_read(apply, &key, &record);
+        if (st == 0)
+            engine_note_use(m->shard->engine, &key);
         step_write_record(out, &k, st == 0 ? &record : NULL);
         buffer_append_u64(&stamps, machine_version_of(st, &record));
     }

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "machine/machine_step.h"
+#include "store/engine_tally.h"
 #include "types/head.h"
 
 #define SLOTS           16384
@@ -110,6 +111,8 @@ enum machine_outcome machine_peek(struct machine *m, struct group *g,
         if (st == 0 && record_typed(&record) && head_has_expired(record.value, group_now_ms(g)) &&
             !head_has_expired(record.value, hlc_wall_ms(status.applied_stamp)))
             return MACHINE_LATE;
+        if (st == 0 && wanted)
+            engine_note_use(m->shard->engine, &key);
         if (st == ST_COLD)
             cold_keys_add(&m->cold, &key);
         if (m->cold.count > 0)

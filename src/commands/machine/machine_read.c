@@ -45,6 +45,7 @@ static enum machine_outcome read_command(struct machine *m, struct group *g,
         .scratch = &m->scratch,
         .notices = m->shard->notices,
         .asked_ms = m->asked_ms,
+        .no_touch = m->no_touch,
         .local = local,
     };
     size_t noted = notices_mark(place.notices);

@@ -284,7 +284,7 @@ void shard_turn_settle(struct shard *s, uint64_t lsn)
 /* --- reads and writes --- */
 
 /* The shard whose engine has the partition: this one, or one that it holds or has borrowed. */
-static struct shard *owner_of(struct shard *s, uint16_t partition)
+static inline struct shard *owner_of(struct shard *s, uint16_t partition)
 {
     struct shard *owner = node_shard(s->node, node_shard_index(s->node, partition));
     CHECK(owner == s || (s->loans >> owner->id & 1) || state_of(owner)->holder != NULL);

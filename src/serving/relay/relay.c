@@ -71,6 +71,8 @@ struct relay *relay_get(struct session *s)
     y->route = route_create(s->front);
     if (unlikely(s->caller.writer != 0))
         route_set_writer(y->route, s->caller.writer);
+    if (unlikely(s->no_touch))
+        route_no_touch(y->route);
     return y;
 }
 
@@ -82,6 +84,8 @@ void relay_restart(struct relay *y)
     route_free(y->route);
     y->route = route_create(y->gather.front);
     route_set_writer(y->route, y->gather.session->caller.writer);
+    if (y->gather.session->no_touch)
+        route_no_touch(y->route);
 }
 
 static void memory_free(struct relay *y)

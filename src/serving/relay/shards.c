@@ -142,7 +142,7 @@ static struct shards *shards_of(struct session *s, const struct call *c)
     w->db = s->db;
     w->space = s->space;
     w->keys_version = s->front->keys_version;
-    w->client = (struct session_client){.gone = s->ops->gone, .fd = s->fd};
+    w->client = (struct session_client){.gone = s->ops->gone, .fd = s->fd, .no_touch = s->no_touch};
     w->client_id = s->id;
     w->may_wait = PUSH_FLAGS;
     memcpy(w->peer, s->peer, sizeof(w->peer));

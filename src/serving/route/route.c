@@ -208,6 +208,11 @@ void route_passes(struct route *r, uint64_t due_us)
     r->last_us = due_us + WORD_US / 2; /* that one waits for our word */
 }
 
+void route_no_touch(struct route *r)
+{
+    r->no_touch = true;
+}
+
 void route_set_writer(struct route *r, uint64_t writer)
 {
     r->writer = writer;

@@ -65,6 +65,8 @@ void route_sleeps(struct route *r);
 /* Marks the route as forwarded by a node that can't reach the leaders. It is not forwarded through
  * a further node, and times out at due_us. */
 void route_passes(struct route *r, uint64_t due_us);
+/* Its reads at this node's leaders are no use of their keys (call/key_use.h). */
+void route_no_touch(struct route *r);
 /* Names the client that its writes are from, as in struct caller. */
 void route_set_writer(struct route *r, uint64_t writer);
 /* Moves the route's deadline to due_us, if that is earlier. */

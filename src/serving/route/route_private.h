@@ -91,6 +91,7 @@ struct route {
     bool named;                      /* some items name the node that they are for */
     bool queues;                     /* its items wait in a lane at the leader */
     bool sleeps;                     /* see route_sleeps() */
+    bool no_touch;                   /* see route_no_touch() */
     bool passed;                     /* forwarded by a node that can't reach the leaders */
     bool rehomed;                    /* unapplied items now end with ROUTE_REHOMED */
     bool met_stale;                  /* an item has got MACHINE_STALE */

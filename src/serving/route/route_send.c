@@ -251,6 +251,7 @@ static bool part_send(struct route_part *part)
         part->batch.items = part->serve;
         part->batch.count = part->count;
         part->batch.apart = r->apart;
+        part->batch.no_touch = r->no_touch;
         part->batch.counts = true;
         part->batch.writer = r->writer;
         if (!serve_send(&part->batch, f))

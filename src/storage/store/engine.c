@@ -155,7 +155,7 @@ int engine_peek(struct engine *e, const struct key *key, struct record *ret_reco
     return st;
 }
 
-static inline int get(struct engine *e, const struct key *key, struct record *ret_record)
+int engine_get(struct engine *e, const struct key *key, struct record *ret_record)
 {
     int st = table_read(e->table, key, ret_record);
     if (likely(st != ST_COLD))
@@ -165,14 +165,6 @@ static inline int get(struct engine *e, const struct key *key, struct record *re
         return ST_NOTFOUND;
     }
     return get_cold(e, key) == ST_COLD ? ST_COLD : table_read(e->table, key, ret_record);
-}
-
-int engine_get(struct engine *e, const struct key *key, struct record *ret_record)
-{
-    int st = get(e, key, ret_record);
-    if (engine_may_weigh(e, key->keyspace) && st == 0 && !(ret_record->flags & RECORD_TOMBSTONE))
-        engine_tally_read(e, key);
-    return st;
 }
 
 struct shared_bytes *engine_value_block(struct engine *e, const struct key *key, struct slice value)

@@ -489,5 +489,4 @@ void engine_tally_put(struct engine_part_tally *p, struct slice key,
                       const struct record *after); /* p may be NULL */
 /* Before that, if the put replaces a typed record. */
 void engine_tally_replaced(struct engine *e, const struct key *key, struct slice head);
-void engine_tally_read(struct engine *e, const struct key *key);
 void engine_tallies_free(struct engine_keyspace *k);

@@ -333,7 +333,7 @@ bool engine_weighs(const struct engine *e, uint32_t keyspace)
     return weights_of(e, keyspace) != NULL;
 }
 
-void engine_tally_read(struct engine *e, const struct key *key)
+void engine_note_use(struct engine *e, const struct key *key)
 {
     struct engine_weights *w = weights_of(e, key->keyspace);
     if (w == NULL)

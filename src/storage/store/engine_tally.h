@@ -39,8 +39,9 @@ const struct weight_sum *engine_tally_weight(struct engine *e, uint32_t keyspace
                                              uint16_t partition, uint64_t now_ms);
 /* The lowest that a known weight has been since the fourth call before this one. */
 uint64_t engine_tally_lowest(struct engine *e, uint32_t keyspace, uint16_t partition);
-/* Where engine_get() notes its hits, by a time that is later than the stamps of all earlier puts.
- * The caller gives it a size. NULL unless the keyspace is weighed. */
+/* Notes a read of a weighed keyspace's key, by a time later than the stamps of all earlier puts. */
+void engine_note_use(struct engine *e, const struct key *key);
+/* Those times. The caller gives the table a size. NULL unless the keyspace is weighed. */
 struct read_times *engine_read_times(struct engine *e, uint32_t keyspace);
 /* The memory of the weights and times of all keyspaces. */
 uint64_t engine_weights_memory(const struct engine *e);

@@ -23,11 +23,13 @@ static uint64_t tag_of(uint64_t hash)
 static uint64_t *find(const struct read_times *r, uint64_t hash)
 {
     uint64_t *entries = r->sets[hash & (r->count - 1)].entries, *oldest = entries;
-    for (uint64_t *entry = entries; entry < entries + WAYS; entry++) {
-        if ((*entry & TAG_MASK) == tag_of(hash))
-            return entry;
-        oldest = *entry < *oldest ? entry : oldest;
-    }
+#pragma GCC unroll 8
+    for (unsigned way = 0; way < WAYS; way++)
+        if ((entries[way] & TAG_MASK) == tag_of(hash))
+            return &entries[way];
+#pragma GCC unroll 8
+    for (unsigned way = 1; way < WAYS; way++)
+        oldest = entries[way] < *oldest ? &entries[way] : oldest;
     return oldest;
 }
 

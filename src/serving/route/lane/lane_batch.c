@@ -17,6 +17,7 @@
 #include "route/item_script.h"
 #include "route/lane/lane_keys.h"
 #include "route/reach.h"
+#include "route/serve/serve.h"
 #include "route/txn/txn.h"
 #include "route/types_switch.h"
 
@@ -561,6 +562,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
                            .scratch = &m->scratch,
                            .notices = b->notices.classes != 0 ? &b->notices : NULL,
                            .random = &random,
+                           .no_touch = b->item->batch->no_touch,
                            .ahead = &run.rows.ahead},
                  .ahead = {.bytes = &reruns->ahead_bytes,
                            .bytes_max = engine_ahead_bytes_max(b->front->shard->engine)},

@@ -598,6 +598,7 @@ enum machine_outcome serve_run_read(struct serve_item *i, struct group *g, bool 
     struct machine *m = f->reach->machine;
     m->read_ns = 0;
     m->asked_ms = i->scan_ms;
+    m->no_touch = i->batch->no_touch;
     enum machine_outcome outcome =
         machine_read(m, g, i->request.command, local, i->seed, &i->batch->results);
     if (unlikely(m->read_ns != 0))

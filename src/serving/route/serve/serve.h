@@ -73,6 +73,7 @@ struct serve_batch {
     unsigned count;
     unsigned shard;   /* whose groups serve it */
     bool apart;       /* no two items are of one partition */
+    bool no_touch;    /* route_no_touch() */
     uint64_t due_us;  /* no write is begun then or later, and the batch ends: as serve_cancel() */
     uint64_t last_us; /* the same for a script that waits for others (lane.h) */
     uint64_t asker;   /* the node that gets the results; 0: this one */

@@ -487,6 +487,10 @@ int64_t engine_keyspace_highest(const struct engine *e, unsigned half)
     return -1;
 }
 
+void engine_note_use(struct engine *e, const struct key *key)
+{
+}
+
 bool engine_weighs(const struct engine *e, uint32_t keyspace)
 {
     return false;
