@@ -9,20 +9,23 @@
 #include "store/engine_page.h"
 #include "store/engine_tally.h"
 
-#define CLIENTS       6
-#define THINK_US      80000
-#define SHARED_KEYS   240 /* every eighth is a list */
-#define OWN_KEYS      24  /* of each client, behind the shared ones */
-#define KEYS          (SHARED_KEYS + CLIENTS * OWN_KEYS)
-#define BURST_KEYS    12
-#define VALUE_BYTES   100
-#define LIMIT_BYTES   20000
-#define ROOMY_BYTES   (KEYS * 400)
-#define FLOOR_PERCENT 75
-#define TTL_MS_MAX    3000
-#define LONG_TTL      "EX 1000000"
-#define CHECK_US      250000
+#define CLIENTS         6
+#define THINK_US        80000
+#define SHARED_KEYS     240 /* every eighth is a list */
+#define OWN_KEYS        24  /* of each client, behind the shared ones */
+#define KEYS            (SHARED_KEYS + CLIENTS * OWN_KEYS)
+#define BURST_KEYS      12
+#define VALUE_BYTES     100
+#define LIMIT_BYTES     20000
+#define ROOMY_BYTES     (KEYS * 400)
+#define FLOOR_PERCENT   75
+#define TTL_MS_MAX      3000
+#define LONG_TTL        "EX 1000000"
+#define CHECK_US        250000
+#define CEILING_PERCENT 140
+#define SLOW_WRITE_US   40000 /* between two writes while a link is broken */
 
+enum stage { STAGE_FAULTS, STAGE_SLOW, STAGE_CUT_CACHE, STAGE_CUT_QUOTA, STAGE_MENDED, STAGE_OVER };
 enum kind { KIND_ROOMY, KIND_MIXED, KIND_GROWING, KINDS };
 
 struct client {
@@ -41,6 +44,9 @@ struct cache_clients {
         uint64_t index, bytes;
     } newest[CLUSTER_SIM_PARTITIONS];
     bool was_full;
+    enum stage stage;
+    uint64_t stage_until_us, write_us;
+    unsigned next_key;
 };
 
 static const char *name_of(const struct cache_clients *c)
@@ -125,7 +131,13 @@ static uint64_t check(struct cache_clients *c)
     for (unsigned p = 0; p < sim->partitions; p++)
         bytes += c->newest[p].bytes;
     c->was_full |= bytes > LIMIT_BYTES;
-    if (c->kind == KIND_GROWING && c->was_full && bytes < LIMIT_BYTES * FLOOR_PERCENT / 100)
+    uint64_t percent = 100 * bytes / LIMIT_BYTES;
+    if ((c->stage == STAGE_CUT_CACHE || c->stage == STAGE_CUT_QUOTA) &&
+        (percent < FLOOR_PERCENT || percent > CEILING_PERCENT))
+        world_fail(sim->world, percent < FLOOR_PERCENT ? "undersize" : "oversize",
+                   "a %s is at %" PRIu64 " %% of its limit while a link is broken",
+                   c->stage == STAGE_CUT_CACHE ? "cache" : "quota", percent);
+    else if (c->kind == KIND_GROWING && c->was_full && bytes < LIMIT_BYTES * FLOOR_PERCENT / 100)
         world_fail(sim->world, "evicted", "%" PRIu64 " of %u bytes are left", bytes, LIMIT_BYTES);
     return bytes;
 }
@@ -206,6 +218,47 @@ static void ask_mixed(struct queue_client *a)
     }
 }
 
+/* --- a broken link --- */
+
+static void ask_slowly(struct cache_clients *c, struct queue_client *a)
+{
+    if (c->stage >= STAGE_MENDED) {
+        queue_send(a, NULL, 0, "EXPIRE k%u 1000000", c->next_key++ % SHARED_KEYS);
+    } else if (c->write_us <= queue_now_us(c->scene)) {
+        c->write_us = queue_now_us(c->scene) + SLOW_WRITE_US;
+        queue_send(a, NULL, 0, "SET k%u %0*u %s", c->next_key++ % SHARED_KEYS, VALUE_BYTES, 0,
+                   c->stage == STAGE_CUT_QUOTA ? "" : LONG_TTL);
+    }
+}
+
+/* Gossip does not notice it. Half of the time it is broken in only one direction. */
+static void break_link(struct queue_scene *scene)
+{
+    unsigned from = 1 + queue_draw(scene, 3), to = 1 + (from + queue_draw(scene, 2)) % 3;
+    net_block(scene->sim->net, from, to);
+    if (queue_draw(scene, 2) == 0)
+        net_block(scene->sim->net, to, from);
+}
+
+/* Returns whether all stages are over. */
+static bool stages_step(struct cache_clients *c)
+{
+    static const uint64_t seconds[STAGE_OVER + 1] = {
+        [STAGE_SLOW] = 10, [STAGE_CUT_CACHE] = 15, [STAGE_CUT_QUOTA] = 35, [STAGE_MENDED] = 10};
+    if (c->stage == STAGE_OVER || queue_now_us(c->scene) < c->stage_until_us)
+        return c->stage == STAGE_OVER;
+    c->stage++;
+    c->stage_until_us = queue_now_us(c->scene) + seconds[c->stage] * 1000000;
+    world_trace(c->scene->sim->world, 0, "cache", {"stage", c->stage});
+    if (c->stage == STAGE_CUT_CACHE)
+        break_link(c->scene);
+    else if (c->stage == STAGE_MENDED)
+        net_heal(c->scene->sim->net);
+    return false;
+}
+
+/* --- the run --- */
+
 static void ask(struct queue_client *a)
 {
     struct client *client = container_of(a, struct client, client);
@@ -219,6 +272,10 @@ static void ask(struct queue_client *a)
                    c->kind == KIND_ROOMY ? ROOMY_BYTES : LIMIT_BYTES);
         return;
     }
+    if (c->stage != STAGE_FAULTS) {
+        ask_slowly(c, a);
+        return;
+    }
     ask_own(client);
     if (c->kind != KIND_GROWING)
         ask_mixed(a);
@@ -226,8 +283,6 @@ static void ask(struct queue_client *a)
         queue_send(a, NULL, 0, "SET k%u %0*u " LONG_TTL, queue_draw(c->scene, SHARED_KEYS),
                    VALUE_BYTES, 0);
 }
-
-/* --- the run --- */
 
 struct cache_clients *cache_clients_new(struct queue_scene *scene)
 {
@@ -253,7 +308,7 @@ void cache_clients_free(struct cache_clients *c)
 bool cache_clients_ready(struct cache_clients *c)
 {
     if (c->scene->phase == QUEUE_DRAIN)
-        return c->was_full;
+        return c->was_full && (c->kind != KIND_GROWING || c->scene->standalone || stages_step(c));
     uint64_t bytes = check(c);
     for (unsigned i = 1; i <= (c->scene->standalone ? 1 : 3); i++) {
         const struct cluster_host *h = cluster_sim_host(c->scene->sim, i);

@@ -6,7 +6,11 @@
  * `evicted`: keys are evicted although all fit, or down to far below the limit; or a key is gone
  * that was rewritten without a TTL.
  *
- * After the faults all nodes must come to know the size, and it must be within the limit. */
+ * `oversize`: after the faults, a run of the last kind on three nodes writes slowly while one link
+ * is broken, and the size rises far above the limit. It first writes keys with a TTL, and then keys
+ * without one, for which the limit is a quota. `undersize`: the size falls far below it meanwhile.
+ *
+ * In the end all nodes must come to know the size, and it must be within the limit. */
 #pragma once
 
 #include "sim/cluster/queue_client.h"

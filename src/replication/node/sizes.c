@@ -7,12 +7,12 @@
 #include "base/reader.h"
 #include "node/spin.h"
 
-#define FORMAT    9
-#define ROW_BYTES 34
-#define LATE_US   200000
+#define FORMAT      9
+#define FORMAT_COPY 10
+#define ROW_BYTES   34
+#define LATE_US     200000
 /* For each report: clocks drift, and a lasting delay becomes the usual one. */
 #define DRIFT_US       10000
-#define AGE_BITS_MAX   64
 #define EXCESS_PARTS   5
 #define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
 
@@ -22,7 +22,8 @@ struct part {
     uint64_t fresh_until_us;
     uint64_t term;
     uint64_t offset_us; /* this clock less the leader's, by its quickest report; wraps around */
-    unsigned age_bits;  /* the length of its age_ms */
+    uint64_t sent_us;   /* by the leader's clock */
+    uint64_t age_ms;
 };
 
 struct space {
@@ -176,8 +177,21 @@ void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uin
     buffer_append_u64(out, lowest_bytes);
 }
 
+bool sizes_report_copy(struct buffer *out, struct slice report)
+{
+    if (report.len == 0 || report.data[0] != FORMAT)
+        return false;
+    buffer_append_u8(out, FORMAT_COPY);
+    buffer_append(out, report.data + 1, report.len - 1);
+    return true;
+}
+
+enum source { SOURCE_OWN, SOURCE_LEADER, SOURCE_COPY };
+enum row_fate { ROW_IGNORED = 0, ROW_TAKEN = 1, ROW_REPEATED = 2 };
+
 /* `heard` has what the report's head says. */
-static void hear_part(struct space *s, struct reader *r, struct part heard, uint64_t now_us)
+static enum row_fate hear_part(struct space *s, struct reader *r, struct part heard,
+                               enum source source, uint64_t now_us)
 {
     unsigned partition = reader_u16(r);
     heard.term = reader_u64(r);
@@ -185,15 +199,24 @@ static void hear_part(struct space *s, struct reader *r, struct part heard, uint
     heard.expiring_bytes = reader_u64(r);
     uint64_t lowest_bytes = reader_u64(r);
     if (s->count > 1 && partition >= s->count)
-        return;
+        return ROW_IGNORED;
     struct part *p = &s->parts[s->count > 1 ? partition : 0];
-    if (now_us < p->fresh_until_us && (heard.term < p->term || PLANTED(evict_by_stale_report)))
-        return;
+    if (now_us < p->fresh_until_us && PLANTED(evict_by_stale_report))
+        return ROW_IGNORED;
+    /* Terms may start again, as after a forced recovery. Only a leader's own word shows that. */
+    bool must_be_newer = now_us < p->fresh_until_us || source == SOURCE_COPY;
+    if (must_be_newer && heard.term < p->term)
+        return ROW_IGNORED;
+    if (must_be_newer && source != SOURCE_OWN && heard.term == p->term &&
+        heard.sent_us <= p->sent_us)
+        return ROW_REPEATED;
     if (heard.bytes > PART_BYTES_MAX || heard.expiring_bytes > heard.bytes ||
         lowest_bytes > heard.bytes) {
         p->fresh_until_us = 0;
-        return;
+        return ROW_IGNORED;
     }
+    if (PLANTED(sizes_copies_add_up) && source == SOURCE_COPY)
+        lowest_bytes = heard.bytes += p->bytes;
     int64_t late_us = heard.term == p->term ? (int64_t)(heard.offset_us - p->offset_us) : 0;
     uint64_t sure_bytes = p->bytes - p->granted_bytes;
     if (late_us > DRIFT_US)
@@ -203,6 +226,7 @@ static void hear_part(struct space *s, struct reader *r, struct part heard, uint
     heard.granted_bytes = heard.bytes - lowest_bytes;
     s->found_bytes += p->term == 0 ? heard.bytes : 0;
     *p = heard;
+    return ROW_TAKEN;
 }
 
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us)
@@ -211,22 +235,26 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
     unsigned format = reader_u8(&r), db = reader_u8(&r);
     uint32_t incarnation = reader_u32(&r);
     bool asks = reader_u8(&r);
-    uint64_t evictions = reader_u64(&r), age_ms = reader_u64(&r);
+    uint64_t evictions = reader_u64(&r), age_ms = reader_u64(&r), sent_us = reader_u64(&r);
     const struct part heard = {.fresh_until_us = now_us + SIZES_FRESH_US,
-                               .offset_us = now_us - reader_u64(&r),
-                               .age_bits =
-                                   age_ms != 0 ? AGE_BITS_MAX - __builtin_clzll(age_ms) : 0};
-    if (r.failed || format != FORMAT || db >= NODE_SPACES || r.left.len % ROW_BYTES != 0)
+                               .offset_us = now_us - sent_us,
+                               .sent_us = sent_us,
+                               .age_ms = age_ms};
+    enum source source = own ? SOURCE_OWN : format == FORMAT ? SOURCE_LEADER : SOURCE_COPY;
+    if (r.failed || (format != FORMAT && format != FORMAT_COPY) || db >= NODE_SPACES ||
+        r.left.len % ROW_BYTES != 0)
         return;
     struct space *s = lock(node, db);
     follow_incarnation(node, db, s);
     if (incarnation == s->incarnation) {
         if (asks && !own)
             want(node, db, now_us + SIZES_WANT_US);
-        set(&s->evictions, s->evictions + evictions);
-        set(&s->evictions_here, s->evictions_here + (own ? evictions : 0));
+        unsigned fates = 0;
         while (r.left.len > 0)
-            hear_part(s, &r, heard, now_us);
+            fates |= hear_part(s, &r, heard, source, now_us);
+        if (fates == ROW_TAKEN || (fates == ROW_IGNORED && source != SOURCE_COPY))
+            set(&s->evictions, s->evictions + evictions);
+        set(&s->evictions_here, s->evictions_here + (own ? evictions : 0));
     }
     unlock(node);
 }
@@ -281,23 +309,27 @@ static void publish(struct space *s, uint64_t now_us)
     set(&s->known, known);
 }
 
-static uint64_t median_age_ms(const uint64_t bytes_by_age[AGE_BITS_MAX + 1], uint64_t bytes)
+static uint64_t age_min_ms(const struct space *s, uint64_t now_us)
 {
-    unsigned bits = 0;
-    for (uint64_t younger = bytes_by_age[0]; 2 * younger < bytes;)
-        younger += bytes_by_age[++bits];
-    return bits > 0 ? UINT64_C(1) << (bits - 1) : 0;
+    uint64_t oldest_ms = 0;
+    for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
+        if (now_us >= p->fresh_until_us || ungranted(s, p) == 0)
+            continue;
+        if (p->age_ms == 0)
+            return 0;
+        oldest_ms = p->age_ms > oldest_ms ? p->age_ms : oldest_ms;
+    }
+    return oldest_ms - oldest_ms / 2;
 }
 
 static struct sizes_pace grant(struct space *s, uint64_t now_us)
 {
-    uint64_t bytes = 0, evictable_bytes = 0, bytes_by_age[AGE_BITS_MAX + 1] = {0};
+    uint64_t bytes = 0, evictable_bytes = 0, min_ms = age_min_ms(s, now_us);
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         if (now_us >= p->fresh_until_us)
             continue;
         bytes += p->bytes - p->granted_bytes;
-        evictable_bytes += ungranted(s, p);
-        bytes_by_age[p->age_bits] += ungranted(s, p);
+        evictable_bytes += p->age_ms >= min_ms ? ungranted(s, p) : 0;
     }
     if (bytes <= s->limit.bytes || evictable_bytes == 0)
         return (struct sizes_pace){0};
@@ -305,11 +337,10 @@ static struct sizes_pace grant(struct space *s, uint64_t now_us)
     due_bytes = due_bytes < evictable_bytes ? due_bytes : evictable_bytes;
     for (struct part *p = s->parts; p < s->parts + s->count; p++) {
         unsigned __int128 share = (unsigned __int128)ungranted(s, p) * due_bytes;
-        if (!PLANTED(evict_by_stale_report))
+        if (p->age_ms >= min_ms && !PLANTED(evict_by_stale_report))
             p->granted_bytes += (uint64_t)((share + evictable_bytes - 1) / evictable_bytes);
     }
-    return (struct sizes_pace){due_bytes, evictable_bytes,
-                               median_age_ms(bytes_by_age, evictable_bytes)};
+    return (struct sizes_pace){due_bytes, evictable_bytes, min_ms};
 }
 
 struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)

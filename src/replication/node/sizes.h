@@ -8,6 +8,9 @@
  * reports by that. So a report that is not renewed causes its excess to be evicted only once. The
  * same holds for reports that arrive late. Those of a deposed leader are ignored.
  *
+ * Only shards whose victims are at least half as old as the oldest ones take part in a round. None
+ * does while a shard with evictable keys has yet to find their age.
+ *
  * The reports are of different moments, so a key that moves may be in two of them. Eviction
  * therefore adds each partition's lowest size of the last rounds, which have a moment in common.
  *
@@ -21,6 +24,9 @@
  *   | u64 age_ms | u64 the sender's monotonic time, in microseconds | to the end:
  *   u16 partition | u64 term | u64 bytes, all ones if unknown | u64 those of keys with a TTL
  *   | u64 the lowest bytes
+ *
+ * A third node's copy (cluster/driver/cluster_size_copies.h) begins with 10 instead, so that builds
+ * which would count it again ignore it. Of a report and its copies, the first to arrive counts.
  *
  * Any thread may call these functions. */
 #pragma once
@@ -74,13 +80,15 @@ void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db
 /* term: above 0, and higher at each later leader. */
 void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uint64_t bytes,
                       uint64_t expiring_bytes, uint64_t lowest_bytes);
+/* Returns false unless `report` is an original. */
+bool sizes_report_copy(struct buffer *out, struct slice report);
 /* Ignores anything but a report on a current incarnation. */
 void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_us);
 
 struct sizes_pace {
     uint64_t bytes;           /* to evict in this round, on all nodes together */
     uint64_t evictable_bytes; /* what they are taken from */
-    uint64_t age_ms; /* the median by those bytes, rounded down to a power of two; 0: not known */
+    uint64_t age_min_ms;      /* shards with younger victims pause; 0: not known */
 };
 /* Begins a round if one is due, and returns the current one's pace. On a shard's thread. */
 struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us);

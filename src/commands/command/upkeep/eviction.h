@@ -7,8 +7,12 @@
  * partition that this shard has begun to lead, since its reads went elsewhere. Both exceptions end
  * after two seconds without a victim: a long first lap then goes by its samples so far.
  *
- * Where writes go to few partitions, other shards may hold only keys that are in use. So a shard
- * pauses while its victims would be far younger than those of the others.
+ * Under a volatile policy the hand learns where a partition's keys with a TTL begin and end. It
+ * passes the other keys in between, as many in a round as the shard's time allows.
+ *
+ * A shard may hold only keys that are in use. So it pauses while its victims would be far younger
+ * than those of the oldest shard (node/sizes.h). A shard that may not evict, or has failed to for
+ * three seconds, reports the lowest age, so that the others do not wait for it.
  *
  * Nothing is evicted while clients are paused or the keyspace spreads. */
 #pragma once

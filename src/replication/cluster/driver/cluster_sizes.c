@@ -31,6 +31,7 @@
  */
 #include "base/bytes.h"
 #include "cluster/driver/cluster_inner.h"
+#include "cluster/driver/cluster_size_copies.h"
 #include "cluster/status/cluster_hints.h"
 #include "group/quorums.h"
 #include "node/recovery_notes.h"
@@ -512,6 +513,7 @@ void cluster_sizes_heard(struct cluster *c, uint64_t from, struct slice body)
         return;
     recovery_notes_decode(node->recovery_notes, from, c->shard->now_us, body);
     sizes_hear(node, body, false, c->shard->now_us);
+    cluster_size_copies_send(c->shard, from, body);
     if (body.len < 1 || body.data[0] != FORMAT)
         return;
     body = slice_make(body.data + 1, body.len - 1);

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 static struct node *node;
-static uint64_t now_us, late_us, term;
+static uint64_t now_us, late_us, term, age_ms;
 
 static int setup(void **state)
 {
@@ -16,6 +16,7 @@ static int setup(void **state)
     node->keyspaces.limit[0] = (struct size_limit){1000, SIZE_ALLKEYS_LRU};
     late_us = 0;
     term = 2;
+    age_ms = 1;
     return 0;
 }
 
@@ -28,7 +29,7 @@ static int teardown(void **state)
 static void report(unsigned partition, uint64_t bytes, uint64_t expiring_bytes)
 {
     BUFFER_AUTO struct buffer body = {0};
-    sizes_report_begin(&body, node, 0, 0, 1, now_us - late_us);
+    sizes_report_begin(&body, node, 0, 0, age_ms, ++now_us - late_us);
     sizes_report_add(&body, partition, term, bytes, expiring_bytes, bytes);
     sizes_hear(node, buffer_slice(&body), false, now_us);
 }
@@ -107,6 +108,61 @@ static void test_wrong_reports_are_ignored(void **state)
     assert_int_equal(sizes_of(node, 0).bytes, 0);
 }
 
+static struct sizes_pace pace_at_ages(uint64_t large_ms, uint64_t small_ms, uint64_t small_bytes)
+{
+    age_ms = large_ms;
+    report(0, 1100, 0);
+    age_ms = small_ms;
+    report(1, small_bytes, 0);
+    return sizes_round(node, 0, now_us += SIZES_ROUND_US);
+}
+
+static void test_the_oldest_victims_set_the_pace(void **state)
+{
+    const struct sizes_pace pace = pace_at_ages(10, 8000, 400);
+    assert_int_equal(pace.age_min_ms, 4000);
+    assert_int_equal(pace.bytes, 100);
+    assert_int_equal(pace.evictable_bytes, 400);
+    assert_int_equal(pace_at_ages(4000, 8000, 400).evictable_bytes, 1500);
+    assert_int_equal(pace_at_ages(10, 0, 400).age_min_ms, 0);
+    assert_int_equal(pace_at_ages(10, 8000, 0).age_min_ms, 5);
+    assert_int_equal(pace_at_ages(1, 0, 0).age_min_ms, 1);
+}
+
+/* Each report tells of one eviction. */
+static void hear(uint64_t sent_us, uint64_t bytes, bool as_copy)
+{
+    BUFFER_AUTO struct buffer body = {0}, copy = {0}, again = {0};
+    sizes_report_begin(&body, node, 0, 1, 1, sent_us);
+    sizes_report_add(&body, 0, term, bytes, 0, bytes);
+    assert_true(sizes_report_copy(&copy, buffer_slice(&body)));
+    assert_false(sizes_report_copy(&again, buffer_slice(&copy)));
+    sizes_hear(node, buffer_slice(as_copy ? &copy : &body), false, now_us);
+}
+
+static void test_a_report_and_its_copy_count_once(void **state)
+{
+    for (unsigned n = 1; n <= 2; n++) {
+        uint64_t sent_us = now_us;
+        hear(sent_us, 1500, n == 1);
+        assert_int_equal(rounds(1), 100);
+        hear(sent_us, 1500, n == 2);
+        assert_int_equal(rounds(1), 80);
+        assert_int_equal(sizes_of(node, 0).evictions, n);
+    }
+}
+
+static void test_an_overtaken_copy_is_ignored(void **state)
+{
+    hear(2, 900, false);
+    rounds(SIZES_FRESH_US / SIZES_ROUND_US);
+    hear(1, 5000, true);
+    term--;
+    hear(3, 5000, true);
+    assert_int_equal(rounds(1), 0);
+    assert_int_equal(sizes_of(node, 0).bytes, 900);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -116,6 +172,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_old_and_unknown_parts_evict_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_policy_applies_to_earlier_reports, setup, teardown),
         cmocka_unit_test_setup_teardown(test_wrong_reports_are_ignored, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_the_oldest_victims_set_the_pace, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_report_and_its_copy_count_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_an_overtaken_copy_is_ignored, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
