@@ -14,6 +14,7 @@ import threading
 
 import etcd_port
 import every_command
+import load
 import names
 import pages
 import recipes
@@ -166,6 +167,34 @@ class FullDisk(Single):
         self.disk.make_room()  # a clean stop needs some
 
 
+class FullCache(Single):
+    """single, with a full cache"""
+
+    def enter(self):
+        """Noise that is older than the data fills the cache. A client adds more, so keys are evicted during all requests."""
+        self.cluster.call(0, "KEYSPACE", "ALTER", 0, "MAXSIZE", "1mb", "POLICY", "allkeys-lru", "FORCE")
+        self.writes = self.enter_context(contextlib.ExitStack())
+        self.writes.enter_context(load.Load(Noise(self.node.connect, pause_s=0.1)))
+
+    def fill(self):
+        self.write_noise(300)
+        super().fill()
+
+    def holds(self):
+        if not super().holds():
+            return False
+        info = fields(self.call("KEYSPACE", "INFO", 0))
+        return info[b"evicted_keys"] > 0 and info[b"size"] > 0.75 * info[b"maxsize"]
+
+    def release(self):
+        self.writes.close()
+
+
+class Noise(load.Client):
+    def step(self, conn):
+        conn.call("SET", "more%d" % self.steps, bytes(1000))
+
+
 class WaitsToJoin(State):
     """waiting to join"""
 
@@ -212,6 +241,17 @@ class Healthy(Member):
 
     def holds(self):
         return [member[b"state"] for name, member in self.members().items() if name in (b"n1", b"n3")] == [b"active"] * 2
+
+
+class FullQuota(Member):
+    """a member with a full quota"""
+
+    def enter(self):
+        self.write_noise(100)
+        self.cluster.call(0, "KEYSPACE", "ALTER", 0, "MAXSIZE", "300kb")
+
+    def holds(self):
+        return self.says("it is full", "SET", "more", 1)
 
 
 class NoMajority(Member):
@@ -293,5 +333,5 @@ class Removed(Member):
         return self.says("serves nothing")
 
 
-ALL = [OneShard, FourShards, NoPersistence, FlushesWait, FullDisk, WaitsToBootstrap, WaitsToJoin,
-       Healthy, NoMajority, Healing, Restoring, Leaving, Removed]
+ALL = [OneShard, FourShards, NoPersistence, FlushesWait, FullDisk, FullCache, WaitsToBootstrap, WaitsToJoin,
+       Healthy, FullQuota, NoMajority, Healing, Restoring, Leaving, Removed]
