@@ -7,6 +7,7 @@
 #include "sim/cluster/drills.h"
 #include "sim/cluster/keys_workload.h"
 #include "sim/cluster/lives_workload.h"
+#include "sim/cluster/narrow_workload.h"
 #include "sim/cluster/queue_workload.h"
 #include "sim/cluster/quorum_workload.h"
 #include "sim/cluster/rebuild_workload.h"
@@ -22,14 +23,17 @@
 #include "sim/toy.h"
 
 const struct workload *const workloads[] = {
-    &workload_toy,      &workload_canary,        &workload_raft,           &workload_cluster,
-    &workload_scrub,    &workload_backup,        &workload_lives,          &workload_quorum,
-    &workload_replica,  &workload_drills,        &workload_keys,           &workload_single,
-    &workload_rebuild,  &workload_queue,         &workload_siblings,       &workload_etcd,
-    &workload_feed,     &workload_limits,        &workload_busy,           &workload_home,
-    &workload_atomic,   &workload_reshard,       &workload_reshard_drills, &workload_tracking,
-    &workload_deferred, &workload_healing_moves, &workload_recovery,       &workload_edits,
-    &workload_cache,    &workload_starved,       &workload_suspects,       NULL,
+    &workload_toy,      &workload_canary,         &workload_raft,
+    &workload_cluster,  &workload_scrub,          &workload_backup,
+    &workload_lives,    &workload_quorum,         &workload_replica,
+    &workload_drills,   &workload_keys,           &workload_single,
+    &workload_rebuild,  &workload_queue,          &workload_siblings,
+    &workload_etcd,     &workload_feed,           &workload_limits,
+    &workload_busy,     &workload_home,           &workload_atomic,
+    &workload_reshard,  &workload_reshard_drills, &workload_tracking,
+    &workload_deferred, &workload_healing_moves,  &workload_recovery,
+    &workload_edits,    &workload_cache,          &workload_starved,
+    &workload_suspects, &workload_narrow,         NULL,
 };
 
 const struct workload *workload_find(const char *name)

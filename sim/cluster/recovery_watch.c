@@ -6,6 +6,7 @@
 #include "store/tier_damage.h"
 
 #define LEVEL_MS    8000 /* how long all replicas must stay level */
+#define HOME_BYTES  ((uint64_t)RECOVERY_HOME_KEYS * RECOVERY_WRITE_BYTES)
 #define UNSERVED_MS 10000
 
 void recovery_fail(struct run *r, const char *checker, const char *why)
@@ -98,7 +99,7 @@ void recovery_tick(struct world_event *event)
     }
     for (unsigned node = 1; node <= r->scene->nodes; node++) {
         const struct cluster_host *h = cluster_sim_life(&r->sim, node);
-        if (h != NULL && h->node->log_kept > r->sim.log_bytes_max / 8 * 5)
+        if (h != NULL && h->node->log_kept > r->sim.log_bytes_max / 8 * 5 + HOME_BYTES)
             recovery_fail(r, "kept",
                           LACKS(r, "node %u keeps %" PRIu64 " bytes of log for others", node,
                                 h->node->log_kept));

@@ -17,7 +17,8 @@
 
 #define LOG_BYTES_MAX (1 << 20)
 #define SLOW_PER_S    16 /* writes of the home; a copy moves 64 values a second */
-#define FAST_PER_S    128
+#define FAST_PER_S    56
+#define ABSENT_PER_S  128   /* while a node is away */
 #define PATIENCE_MS   90000 /* of each wait for a condition */
 #define STANDSTILL_MS 10000 /* a leader has noticed by then that a follower makes no progress */
 #define COPIES_MAX    2
@@ -258,7 +259,7 @@ static void play_restart(struct run *r)
 static void be_absent(struct run *r)
 {
     unsigned per_s = r->per_s;
-    pace(r, FAST_PER_S);
+    pace(r, ABSENT_PER_S);
     leave(r, r->node[1]);
     wait_ms(r, STANDSTILL_MS);
     uint64_t since_ms = now_ms(r), acked = recovery_writers_acked(r->writers);

@@ -3,14 +3,14 @@
  * ever replaced. The seed also draws shards, fsync, the writers' pace and a quorum keyspace.
  *
  * Sizes are about a thousandth of torcd's. The home is a hundred times the kept log, and takes six
- * seconds to copy. Fast writers write twice as fast as that.
+ * seconds to copy. Fast writers write almost as fast as that.
  *
  *   level    after the last fault, replicas stay damaged, or don't stay within five seconds of the
  *            commit index while the writers have their pace
  *   copies   a replica needs more than two copies for that; or any, after a short restart
  *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end
  *   slowed   a follower that makes no progress slows the writers
- *   kept     a node keeps well over half of log-bytes-max for followers and repairs
+ *   kept     a node keeps well over half of log-bytes-max plus the home, for followers and repairs
  *   dropped  a move leaves a partition only damaged owners
  *   lost     an acknowledged write is missing in the end
  *   differ   replicas have different rows in the end

@@ -19,9 +19,10 @@ struct packet {
 
 struct link {
     struct prng random;
-    uint64_t last_us;    /* arrival of the last message that keeps its order */
-    uint64_t clogged_us; /* nothing arrives before */
-    uint64_t late_us;    /* the next message arrives then; 0: as it comes */
+    uint64_t last_us;              /* arrival of the last message that keeps its order */
+    uint64_t clogged_us;           /* nothing arrives before */
+    uint64_t late_us;              /* the next message arrives then; 0: as it comes */
+    uint64_t bytes_per_s, idle_us; /* of a narrow link; its queue is empty then */
     unsigned blocks;
     uint32_t resets;
     bool reset; /* since its first block */
@@ -156,6 +157,17 @@ static void packet_arrive(struct world_event *event)
     packet_free(p);
 }
 
+/* Adds the time in a narrow link's queue to *inout_delay_us. Returns false if that is full. */
+static bool link_enqueue(struct link *l, uint64_t now_us, uint64_t bytes, uint64_t *inout_delay_us)
+{
+    uint64_t wait_us = l->idle_us > now_us ? l->idle_us - now_us : 0;
+    if (wait_us > NET_QUEUE_BYTES * 1000000 / l->bytes_per_s)
+        return false;
+    l->idle_us = now_us + wait_us + bytes * 1000000 / l->bytes_per_s;
+    *inout_delay_us += l->idle_us - now_us;
+    return true;
+}
+
 static void packet_send(struct net *n, unsigned from, unsigned to, struct slice bytes,
                         uint64_t late_us)
 {
@@ -163,12 +175,14 @@ static void packet_send(struct net *n, unsigned from, unsigned to, struct slice 
     uint64_t delay_us = n->rates.delay_min_us + net_exponential(&l->random, n->rates.delay_mean_us);
     delay_us += n->endpoint[from].distance_us + n->endpoint[to].distance_us;
     bool reorder = chance(&l->random, n->rates.reorder_permille);
+    bool full =
+        l->bytes_per_s != 0 && !link_enqueue(l, world_now_us(n->world), bytes.len, &delay_us);
     uint64_t at_us = world_now_us(n->world) + delay_us;
     if (late_us > at_us) {
         at_us = late_us;
         reorder = true;
     }
-    if (n->in_flight == NET_IN_FLIGHT_MAX) {
+    if (full || n->in_flight == NET_IN_FLIGHT_MAX) {
         n->stats.overflown++;
         return;
     }
@@ -277,6 +291,11 @@ void net_clog(struct net *n, unsigned from, unsigned to, uint64_t until_us)
 void net_late(struct net *n, unsigned from, unsigned to, uint64_t at_us)
 {
     link_at(n, from, to)->late_us = at_us;
+}
+
+void net_narrow(struct net *n, unsigned from, unsigned to, uint64_t bytes_per_s)
+{
+    link_at(n, from, to)->bytes_per_s = bytes_per_s;
 }
 
 void net_heal(struct net *n)

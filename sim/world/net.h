@@ -16,6 +16,7 @@
 
 #define NET_ENDPOINTS_MAX   64
 #define NET_IN_FLIGHT_MAX   65536 /* messages; beyond they are dropped and counted */
+#define NET_QUEUE_BYTES     (UINT64_C(1) << 20)
 #define NET_FRAME_MAX_BYTES (UINT64_C(64) << 20)
 
 struct net;
@@ -55,6 +56,8 @@ bool net_blocked(const struct net *n, unsigned from, unsigned to);
 void net_clog(struct net *n, unsigned from, unsigned to, uint64_t until_us);
 /* The next message sent there arrives then and not before, overtaken by those behind it. */
 void net_late(struct net *n, unsigned from, unsigned to, uint64_t at_us);
+/* The link carries so many bytes a second, and queues up to NET_QUEUE_BYTES. 0: no limit. */
+void net_narrow(struct net *n, unsigned from, unsigned to, uint64_t bytes_per_s);
 void net_heal(struct net *n); /* no blocks, no clogs */
 
 struct net_stats {

@@ -59,6 +59,9 @@ int group_propose(struct group *g, struct group_proposal *p, struct slice comman
         return ST_AGAIN;
     if (unlikely(g->rare != NULL) && group_repair_pauses(g))
         return ST_AGAIN; /* it is about to hand over, and would not learn the result */
+    if ((PLANTED(pin_paces_for_slow) && group_copies(g)) ||
+        (PLANTED(pin_paces_for_still) && g->rare != NULL && g->rare->pins != NULL))
+        return ST_AGAIN;
     struct group_work *w = group_awake(g);
     if (w->entry_count == GROUP_COMMANDS_MAX ||
         (w->entry_count > 0 && w->entry.len + command.len > GROUP_ENTRY_BYTES_SOFT))
@@ -68,7 +71,7 @@ int group_propose(struct group *g, struct group_proposal *p, struct slice comman
          w->entry.len + command.len > GROUP_ENTRY_BYTES_SOFT))
         return ST_AGAIN;
     if (unlikely(g->rare != NULL))
-        group_pins_wrote(g, GROUP_COMMAND_HEAD_BYTES + command.len, w->entry_count == 0);
+        group_pins_wrote(g, GROUP_COMMAND_HEAD_BYTES + command.len);
     if (w->entry_count == 0)
         entry_begin(g);
     const struct group_machine *machine = group_machine(g);

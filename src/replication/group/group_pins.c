@@ -7,39 +7,42 @@
 #include "group/group_repair.h"
 #include "node/timing.h"
 
-#define SECOND_US   UINT64_C(1000000)
-#define HEARD_US    SECOND_US        /* a follower that is silent for longer makes no progress */
-#define STILL_US    (5 * SECOND_US)  /* nor does one that answers, but takes nothing for so long */
-#define HOLD_US     (60 * SECOND_US) /* the same while it installs, or waits for this node */
-#define REPORT_US   (2 * SECOND_US)  /* a repair without a report for so long is over */
-#define SAMPLE_US   (SECOND_US / 4)  /* the shortest time over which a speed is taken */
-#define BURST_US    SECOND_US        /* writers may make up for a pause of that length */
-#define DEBT_US     (2 * SECOND_US)  /* the longest wait for one write, within twice the budget */
-#define RESERVE_S   5                /* the budget is planned to outlast the copy by so much */
-#define FLOOR_PART  4096             /* of the pool: the lowest rate of writes, a second */
-#define MEMORY_PART 16
-#define LEVEL_LOOKS 4 /* a follower that has what was committed so many looks ago is level */
+#define SECOND_US        UINT64_C(1000000)
+#define HEARD_US         SECOND_US /* a follower that is silent for longer makes no progress */
+#define STILL_US         (5 * SECOND_US) /* nor does one that answers, but takes nothing for so long */
+#define HOLD_US          (60 * SECOND_US) /* the same while it installs, or waits for this node */
+#define REPORT_US        (2 * SECOND_US)  /* a repair without a report for so long is over */
+#define RATES_US         (10 * SECOND_US) /* over which rates are measured */
+#define HELD_POOLS       2
+#define HURRY_PART       4  /* of the pool */
+#define MEMORY_PART      16 /* for the index of one pool */
+#define DISK_PART        2
+#define ATTEMPTS_AWAITED 2 /* by leader balancing */
+#define LEVEL_LOOKS      4 /* a follower that has what was committed so many looks ago is level */
 
 struct group_pin {
     uint64_t follower; /* 0: the place is free */
     struct group_copy copy;
     bool catches_up, holds;
     uint64_t match, from;     /* it needs the entries above `from`; UINT64_MAX: none of this log */
-    uint64_t taken;           /* weight of the entries that it took since the last look */
-    uint64_t moved_us, speed; /* its last progress; bytes of rows, or weight, a second */
+    uint64_t moved_us;        /* its last progress */
+    uint64_t rows_bytes;      /* of its copy, until it is level */
+    uint64_t attempt_written; /* the group's `written` when that copy began */
+    struct log_hold hold;
+    struct pin_sample {
+        uint64_t began_us, began_written, copied;
+    } sample;                                      /* the measurement of rates that is under way */
     uint64_t report_us, report_sent, report_total; /* of its repair */
 };
 
 struct group_pins {
     struct group_pin list[RAFT_MEMBERS_MAX];
     uint64_t term;
-    uint64_t commits[LEVEL_LOOKS];    /* at the last looks, the oldest first */
-    uint64_t flushed, kept_bytes;     /* the log has so much up to that index */
-    uint64_t written, spent;          /* written: since the last look */
-    uint64_t kept_share, spent_share; /* of the node's counters */
-    uint64_t rate;                    /* of writes; 0: no limit */
-    uint64_t free_us, delayed_us;     /* writers may go on then; one last had to wait */
-    bool hurry;
+    uint64_t commits[LEVEL_LOOKS]; /* at the last looks, the oldest first */
+    uint64_t flushed, kept_bytes;  /* the log has so much up to that index */
+    uint64_t written;              /* bytes of all commands that were proposed */
+    struct group_kept kept;
+    unsigned overflows; /* looks in a row at which the disk or the index has overflowed */
 };
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -58,24 +61,20 @@ static uint64_t scaled(uint64_t value, uint64_t times, uint64_t by)
     return result < RAFT_INDEX_MAX ? (uint64_t)result : RAFT_INDEX_MAX;
 }
 
-uint64_t group_pins_share(uint64_t *counter, uint64_t *inout_share, uint64_t share)
-{
-    uint64_t change = share - *inout_share; /* modulo 2^64 */
-    *inout_share = share;
-    return change != 0 ? __atomic_add_fetch(counter, change, __ATOMIC_RELAXED)
-                       : __atomic_load_n(counter, __ATOMIC_RELAXED);
-}
-
 /* --- weights --- */
 
-/* What an entry weighs beside its data. A replay must also be able to bridge the entries. */
+/* The most that a pool has. A replay must also be able to bridge the entries. */
+static uint64_t pool_entries(const struct node *node)
+{
+    uint64_t memory = metrics_read(&node->large.memory_bytes), most = GROUP_LOG_HOLE_MAX / 4;
+    return memory != 0 ? least(most, memory / MEMORY_PART / sizeof(struct group_log_entry) + 1)
+                       : most;
+}
+
+/* What an entry weighs beside its data. */
 static uint64_t entry_weight(const struct group *g)
 {
-    uint64_t memory = __atomic_load_n(&g->shard->node->large.memory_bytes, __ATOMIC_RELAXED);
-    uint64_t entries = GROUP_LOG_HOLE_MAX / 4;
-    if (memory != 0)
-        entries = least(entries, memory / MEMORY_PART / sizeof(struct group_log_entry) + 1);
-    return LOG_RECORD_HEADER_BYTES + g->of->options.log_pool_bytes / entries;
+    return LOG_RECORD_HEADER_BYTES + g->of->options.log_pool_bytes / pool_entries(g->shard->node);
 }
 
 static uint64_t bytes_between(const struct group *g, uint64_t after, uint64_t last)
@@ -102,7 +101,69 @@ static uint64_t pooled_weight(const struct group *g, const struct group_pins *ps
     return less(ps->kept_bytes + count * entry_weight(g), g->of->options.log_keep_bytes);
 }
 
+/* --- limits --- */
+
+static void kept_set(struct node *node, struct group_kept *share, uint64_t weight, uint64_t entries)
+{
+    __atomic_add_fetch(&node->log_kept, weight - share->weight, __ATOMIC_RELAXED); /* modulo 2^64 */
+    __atomic_add_fetch(&node->log_kept_entries, entries - share->entries, __ATOMIC_RELAXED);
+    *share = (struct group_kept){weight, entries};
+}
+
+/* The other half is for writing the kept entries forward. */
+static bool disk_overflows(const struct node *node)
+{
+    uint64_t most = scaled(metrics_read(&node->grow_bytes), NODE_GROW_PART, DISK_PART);
+    return metrics_read(&node->log_kept) >= most && !PLANTED(pin_ignores_disk);
+}
+
+static bool index_overflows(const struct node *node)
+{
+    return metrics_read(&node->log_kept_entries) > HELD_POOLS * pool_entries(node) &&
+           !PLANTED(pin_ignores_index);
+}
+
+/* A replica that holds less than its own copy does not pay for the others on its node. */
+static bool is_allowed(const struct group *g, const struct log_hold *hold)
+{
+    struct log_hold sum = log_holds_sum(g->shard->node->log_holds, hold->node);
+    uint64_t pools = HELD_POOLS * g->of->options.log_pool_bytes;
+    if (PLANTED(pin_ignores_rows))
+        return sum.weight < pools;
+    return hold->weight <= hold->rows_bytes || less(sum.weight, sum.rows_bytes) < pools ||
+           PLANTED(pin_unbounded);
+}
+
+/* At the first look of an overflow, all groups drop what no follower holds. That may be enough. */
+static bool pin_may_hold(const struct group *g, const struct group_pin *pin)
+{
+    const struct node *node = g->shard->node;
+    bool by_entries = index_overflows(node);
+    if (g->rare->pins->overflows > 1 && (by_entries || disk_overflows(node)) &&
+        (log_holds_most(node->log_holds, by_entries) == pin->hold.node || PLANTED(pin_drops_all)))
+        return false;
+    return g->of->options.log_pool_bytes != 0 ? is_allowed(g, &pin->hold) : pin->copy.moves;
+}
+
+bool group_pins_spill(struct group *g, struct group_spilled *s, uint64_t entries,
+                      uint64_t rows_bytes)
+{
+    struct node *node = g->shard->node;
+    uint64_t weight = group_pins_weight_after(g, group_log_last(&g->log) - entries);
+    kept_set(node, &s->kept, weight, entries);
+    log_holds_set(node->log_holds, &s->hold,
+                  (struct log_hold){LOG_HOLDS_SELF, weight, entries, rows_bytes});
+    return !disk_overflows(node) && !index_overflows(node) && is_allowed(g, &s->hold);
+}
+
 /* --- life --- */
+
+static void pin_clear(struct group *g, struct group_pin *pin)
+{
+    if (pin->follower != 0)
+        log_holds_set(g->shard->node->log_holds, &pin->hold, (struct log_hold){0});
+    *pin = (struct group_pin){0};
+}
 
 static struct group_pins *pins_of(const struct group *g)
 {
@@ -115,8 +176,9 @@ void group_pins_end(struct group *g)
     struct group_pins *ps = g->rare != NULL ? g->rare->pins : NULL;
     if (ps == NULL)
         return;
-    group_pins_share(&g->shard->node->log_kept, &ps->kept_share, 0);
-    group_pins_share(&g->shard->node->log_spent, &ps->spent_share, 0);
+    kept_set(g->shard->node, &ps->kept, 0, 0);
+    for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++)
+        pin_clear(g, &ps->list[i]);
     free(ps);
     g->rare->pins = NULL;
 }
@@ -142,7 +204,12 @@ static struct group_pin *pin_get(struct group *g, uint64_t follower)
             spare = pin;
     }
     CHECK(spare != NULL);
-    *spare = (struct group_pin){.follower = follower, .match = match, .moved_us = g->shard->now_us};
+    pin_clear(g, spare);
+    *spare =
+        (struct group_pin){.follower = follower,
+                           .match = match,
+                           .moved_us = g->shard->now_us,
+                           .hold.node = raft_config_find(raft_config(g->raft), follower)->node};
     return spare;
 }
 
@@ -151,10 +218,10 @@ static struct group_pin *pin_get(struct group *g, uint64_t follower)
 static void pin_attempt(struct group *g, struct group_pin *pin, uint32_t attempt)
 {
     pin->copy.attempt = attempt;
-    pin->copy.sent = pin->speed = 0;
+    pin->copy.sent = 0;
     pin->moved_us = g->shard->now_us;
     pin->catches_up = true;
-    g->rare->pins->spent = g->rare->pins->written = 0;
+    pin->attempt_written = g->rare->pins->written;
 }
 
 void group_pins_snapshot(struct group *g, uint64_t follower, uint64_t index)
@@ -180,8 +247,7 @@ void group_pins_repair(struct group *g, const struct raft_message *m)
     pin->report_total = m->repair.total;
 }
 
-/* Updates what the follower copies, and returns how much of that it has taken since the last look.
- */
+/* Updates what the follower copies, and returns how many bytes it has taken since the last look. */
 static uint64_t pin_progress(struct group *g, struct group_pin *pin, uint64_t match,
                              const struct group_exported *x)
 {
@@ -193,21 +259,37 @@ static uint64_t pin_progress(struct group *g, struct group_pin *pin, uint64_t ma
     c->kind = x->snapshot ? GROUP_COPY_SNAPSHOT : repairs ? GROUP_COPY_REPAIR : GROUP_COPY_LOG;
     c->sent = x->snapshot ? x->sent : repairs ? pin->report_sent : 0;
     c->total = x->snapshot ? x->total : repairs ? pin->report_total : 0;
+    pin->rows_bytes = c->total > pin->rows_bytes ? c->total : pin->rows_bytes;
     c->behind = less(g->commit, match);
     if (x->snapshot)
-        pin->from = x->index;
+        pin->from = x->index >= base ? x->index : UINT64_MAX;
     else /* a new leader does not know how far a silent follower is */
         pin->from = match >= base ? match : match == 0 ? base : UINT64_MAX;
     uint64_t after = pin->match > base ? pin->match : base;
-    pin->taken = 0;
-    if (c->kind == GROUP_COPY_LOG && pin->match != 0 && match > after)
-        pin->taken = bytes_between(g, after, match) + (match - after) * entry_weight(g);
-    if (c->kind != was.kind)
-        pin->speed = 0;
-    if (c->kind == GROUP_COPY_LOG && match > pin->match && pin->taken == 0)
-        pin->moved_us = g->shard->now_us; /* it has installed, or has answered at last */
+    bool advanced = c->kind == GROUP_COPY_LOG && match > pin->match;
+    uint64_t taken = advanced && pin->match != 0 ? bytes_between(g, after, match) : 0;
+    if (advanced) /* also if it has only installed, or has answered at last */
+        pin->moved_us = g->shard->now_us;
     pin->match = match;
-    return c->kind == GROUP_COPY_LOG ? pin->taken : less(c->sent, was.sent);
+    return c->kind == GROUP_COPY_LOG ? taken : less(c->sent, was.sent);
+}
+
+/* The time in which a copy waits to begin, or is installed, says nothing about its rate. */
+static void pin_measure(const struct group *g, struct group_pin *pin, uint64_t copied)
+{
+    struct group_copy *c = &pin->copy;
+    struct pin_sample *s = &pin->sample;
+    uint64_t written = g->rare->pins->written, us = g->shard->now_us - s->began_us;
+    bool runs =
+        pin->catches_up && s->began_us != 0 && (c->kind == GROUP_COPY_LOG || c->sent < c->total);
+    s->copied += copied;
+    if (runs && us < RATES_US)
+        return;
+    if (runs) {
+        c->copied_per_s = scaled(s->copied, SECOND_US, us);
+        c->written_per_s = scaled(written - s->began_written, SECOND_US, us);
+    }
+    *s = (struct pin_sample){g->shard->now_us, written, 0};
 }
 
 /* Returns the lowest index behind which the entries up to `last` weigh no more than a group may
@@ -231,20 +313,16 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     uint64_t now_us = g->shard->now_us, match, heard_us;
     CHECK(raft_progress(g->raft, pin->follower, &match, &heard_us) == 0);
     uint64_t done = pin_progress(g, pin, match, &x);
-    if (done > 0) {
-        uint64_t speed =
-            scaled(done, SECOND_US, less(now_us - pin->moved_us, SAMPLE_US) + SAMPLE_US);
-        pin->speed = pin->speed != 0 ? (pin->speed + speed) / 2 : speed;
+    if (done > 0)
         pin->moved_us = now_us;
-    }
     bool copies = c->kind != GROUP_COPY_LOG;
     bool waits = x.waits || (c->total != 0 && c->sent == c->total);
     c->moves = now_us < heard_us + timing_wait_us(node, HEARD_US) &&
                now_us < pin->moved_us + (waits ? HOLD_US : STILL_US);
-    /* A follower that only answers late lacks little once the writers are slow enough. */
+    /* A follower that only answers late lacks little. */
     if (!copies && (match >= ps->commits[0] || (c->moves && match >= keep_floor(g, g->commit)))) {
         pin->catches_up = false;
-        c->attempt = 0;
+        pin->rows_bytes = c->copied_per_s = c->written_per_s = c->attempt = 0;
     } else if (copies || (done > 0 && match < ps->flushed && pooled_weight(g, ps) > 0)) {
         pin->catches_up = true;
     }
@@ -252,84 +330,27 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     pin->holds = (c->moves || stalls) && pin->from != UINT64_MAX;
     if (PLANTED(pin_ends_early) && c->sent > c->total / 2)
         pin->from = UINT64_MAX;
-    if (PLANTED(pin_paces_for_still))
-        c->moves = pin->holds = pin->catches_up = match < ps->commits[0];
+    pin_measure(g, pin, done);
 }
 
-/* --- writers --- */
-
-static bool pin_paces(const struct group_pin *pin)
+void group_pins_wrote(struct group *g, uint64_t bytes)
 {
-    return pin->catches_up && pin->holds && pin->copy.moves;
+    if (g->rare->pins != NULL)
+        g->rare->pins->written += bytes;
 }
 
-static uint64_t pin_rate(const struct group_pin *pin, uint64_t left)
-{
-    if (pin->copy.kind == GROUP_COPY_LOG)
-        return pin->speed / 2 + left / RESERVE_S;
-    uint64_t copy_s = pin->speed != 0 ? less(pin->copy.total, pin->copy.sent) / pin->speed : 0;
-    return left / (copy_s + RESERVE_S);
-}
-
-static void debt_limit(const struct group *g, struct group_pins *ps)
-{
-    if (ps->spent + ps->written < 2 * g->of->options.log_pool_bytes)
-        ps->free_us = least(ps->free_us, g->shard->now_us + DEBT_US);
-}
-
-static void pace(struct group *g, struct group_pins *ps)
-{
-    uint64_t pool = g->of->options.log_pool_bytes, now_us = g->shard->now_us;
-    uint64_t taken = UINT64_MAX, rate = UINT64_MAX;
-    const struct group_pin *end = ps->list + RAFT_MEMBERS_MAX;
-    bool paces = false;
-    for (const struct group_pin *pin = ps->list; pin < end; pin++) {
-        taken = pin->catches_up && pin->holds ? least(taken, pin->taken) : taken;
-        paces |= pin_paces(pin) && pool != 0 && !PLANTED(pin_never_paces);
-    }
-    ps->spent = less(ps->spent + ps->written, taken / 2);
-    ps->written = 0;
-    uint64_t left = less(pool, group_pins_share(&g->shard->node->log_spent, &ps->spent_share,
-                                                paces ? ps->spent : 0));
-    for (const struct group_pin *pin = ps->list; pin < end; pin++)
-        rate = pin_paces(pin) ? least(rate, pin_rate(pin, left)) : rate;
-    rate = paces ? rate + pool / FLOOR_PART + 1 : 0;
-    if (rate == 0)
-        ps->free_us = 0;
-    else if (ps->free_us > now_us)
-        ps->free_us = now_us + scaled(ps->free_us - now_us, ps->rate, rate);
-    debt_limit(g, ps);
-    ps->hurry &= paces;
-    ps->rate = rate;
-}
-
-void group_pins_wrote(struct group *g, uint64_t bytes, bool new_entry)
-{
-    struct group_pins *ps = pins_of(g);
-    if (ps == NULL)
-        return;
-    uint64_t now_us = g->shard->now_us, weight = bytes + (new_entry ? entry_weight(g) : 0);
-    ps->written += weight;
-    if (ps->rate == 0)
-        return;
-    ps->free_us = now_us - least(less(now_us, ps->free_us), BURST_US) + less(ps->free_us, now_us);
-    ps->free_us += scaled(weight, SECOND_US, ps->rate);
-    debt_limit(g, ps);
-    ps->hurry |= ps->free_us + BURST_US / 2 > now_us;
-}
-
-bool group_delays_writes(struct group *g)
-{
-    struct group_pins *ps = pins_of(g);
-    if (likely(ps == NULL) || ps->free_us <= g->shard->now_us)
-        return false;
-    ps->delayed_us = g->shard->now_us;
-    return true;
-}
-
+/* log_kept lacks the entries that are not flushed yet, and those that a damaged follower keeps. */
 bool group_pins_hurry(const struct group *g)
 {
-    return pins_of(g) != NULL && pins_of(g)->hurry;
+    const struct group_pins *ps = pins_of(g);
+    uint64_t enough = g->of->options.log_pool_bytes / HURRY_PART;
+    if (ps == NULL || enough == 0)
+        return false;
+    for (const struct group_pin *pin = ps->list; pin < ps->list + RAFT_MEMBERS_MAX; pin++)
+        if (pin->copy.kind != GROUP_COPY_LOG &&
+            (ps->written - pin->attempt_written > enough || group_copy_is_outpaced(&pin->copy)))
+            return true;
+    return metrics_read(&g->shard->node->log_kept) > enough;
 }
 
 /* --- the log --- */
@@ -390,7 +411,7 @@ uint64_t group_pins_look(struct group *g)
     for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++) {
         struct group_pin *pin = &ps->list[i];
         if (raft_config_find(config, pin->follower) == NULL) {
-            *pin = (struct group_pin){0};
+            pin_clear(g, pin);
             continue;
         }
         pin_look(g, ps, pin);
@@ -400,7 +421,6 @@ uint64_t group_pins_look(struct group *g)
     if (ps != NULL && needed) {
         memmove(ps->commits, ps->commits + 1, (LEVEL_LOOKS - 1) * sizeof(*ps->commits));
         ps->commits[LEVEL_LOOKS - 1] = g->commit;
-        pace(g, ps);
     } else {
         group_pins_end(g);
     }
@@ -411,28 +431,45 @@ uint64_t group_pins_held(const struct group *g)
 {
     const struct node *node = g->shard->node;
     const struct group_pins *ps = node_disk_short(node) ? NULL : pins_of(g);
-    bool room =
-        __atomic_load_n(&node->log_kept, __ATOMIC_RELAXED) < 2 * g->of->options.log_pool_bytes;
     uint64_t held =
         keeps_for_donor(g) && !node_disk_short(node) ? g->log.state.base_index : UINT64_MAX;
     for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++) {
         const struct group_pin *pin = &ps->list[i];
-        held = pin->holds && (pin->copy.moves || room) ? least(held, pin->from) : held;
+        held = pin->holds && pin_may_hold(g, pin) ? least(held, pin->from) : held;
     }
     return held;
 }
 
-/* Returns how much all groups of the node keep. */
-static uint64_t charge(struct group *g, struct group_pins *ps)
+/* Updates the group's shares of what the node keeps, and of what each follower's node holds. */
+static void charge(struct group *g, struct group_pins *ps)
 {
-    return group_pins_share(&g->shard->node->log_kept, &ps->kept_share, pooled_weight(g, ps));
+    struct node *node = g->shard->node;
+    uint64_t base = g->log.state.base_index, weight = pooled_weight(g, ps);
+    uint64_t entries = weight != 0 ? less(ps->flushed, base) : 0;
+    kept_set(node, &ps->kept, weight, entries);
+    for (struct group_pin *pin = ps->list; pin < ps->list + RAFT_MEMBERS_MAX; pin++) {
+        struct log_hold hold = {.node = pin->hold.node};
+        pin->holds &= pin->from >= base;
+        if (pin->holds && entries != 0) {
+            hold.entries = less(ps->flushed, pin->from);
+            hold.weight = scaled(weight, hold.entries, entries);
+            hold.rows_bytes = pin->rows_bytes;
+        }
+        if (pin->follower != 0)
+            log_holds_set(node->log_holds, &pin->hold, hold);
+    }
 }
 
 uint64_t group_pins_overflow(struct group *g)
 {
+    const struct node *node = g->shard->node;
     struct group_pins *ps = pins_of(g);
-    uint64_t pool = node_disk_short(g->shard->node) ? 0 : g->of->options.log_pool_bytes;
-    if (ps == NULL || charge(g, ps) <= pool || ps->kept_share == 0)
+    if (ps == NULL)
+        return 0;
+    charge(g, ps);
+    ps->overflows = disk_overflows(node) || index_overflows(node) ? ps->overflows + 1 : 0;
+    if (ps->kept.weight == 0 ||
+        (ps->overflows == 0 && metrics_read(&node->log_kept) <= g->of->options.log_pool_bytes))
         return 0;
     /* A new leader keeps all for a silent follower, which probably has the earlier terms. */
     uint64_t base = g->log.state.base_index, index = ps->flushed;
@@ -461,8 +498,6 @@ bool group_copy(const struct group *g, uint64_t follower, struct group_copy *ret
         if (pin->follower != follower || !pin->catches_up)
             continue;
         *ret_copy = pin->copy;
-        ret_copy->delays =
-            pin_paces(pin) && ps->delayed_us != 0 && g->shard->now_us < ps->delayed_us + REPORT_US;
         return true;
     }
     return false;
@@ -480,8 +515,11 @@ bool group_needs_snapshot(const struct group *g, uint64_t follower)
 bool group_copies(const struct group *g)
 {
     const struct group_pins *ps = pins_of(g);
-    for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++)
-        if (pin_paces(&ps->list[i]))
+    for (unsigned i = 0; ps != NULL && i < RAFT_MEMBERS_MAX; i++) {
+        const struct group_pin *pin = &ps->list[i];
+        if (pin->catches_up && pin->holds && pin->copy.moves &&
+            pin->copy.attempt <= ATTEMPTS_AWAITED)
             return true;
+    }
     return false;
 }

@@ -1,17 +1,19 @@
 /* Inside a group: what a leader does so that its followers can catch up. Included by group*.c only.
  *
- * The log. Flushed entries stay while a follower lacks them. What a group keeps beyond
- * log_keep_bytes comes from the node's pool. When the pool overflows, the group drops that, and
- * the follower later gets a snapshot. But a follower that makes progress **holds** its entries,
- * unless the disk is short. So does one that stalls while it catches up, for a minute and within
- * twice the pool. A follower may be the next leader, so it keeps log_keep_bytes while a member is
+ * Writers never wait for a follower that the majority does not need. The log is kept instead.
+ *
+ * Flushed entries stay while a follower lacks them. What a group keeps beyond log_keep_bytes comes
+ * from the node's pool. When the pool overflows, the group drops that, and the follower later gets
+ * a snapshot. A follower may be the next leader, so it keeps log_keep_bytes while a member is
  * absent or no leader is known.
  *
- * The writers. While followers catch up, the writes of their groups spend a budget of the pool's
- * size, and half of the entries that a follower takes are given back. Writers get the rate at which
- * the budget lasts until the rows are copied. So the log stays bounded, and from then on the lag
- * shrinks. Writers that come near that rate first lift the default of move-rate-bytes. A follower
- * that makes no progress slows nobody.
+ * A follower that makes progress **holds** its entries beyond the pool. So does one that stalls
+ * while it catches up, for a minute. There are two limits:
+ *
+ * - The followers on one node hold twice the pool plus the size of their copies. That is enough if
+ *   they copy faster than clients write. Slower ones start again.
+ * - The kept log takes half of the space that is left before -DISKFULL, and its index an eighth of
+ *   the memory. Beyond either, the node that holds most loses its entries.
  *
  * All amounts are **weights**: an entry counts more than its bytes, so that the entries of a full
  * pool need no more than a sixteenth of the node's memory for their index. */
@@ -19,6 +21,16 @@
 
 #include "group/group_copy.h"
 #include "group/group_private.h"
+#include "node/log_holds.h"
+
+struct group_kept { /* a share of the node's log_kept and log_kept_entries */
+    uint64_t weight, entries;
+};
+
+struct group_spilled { /* what a damaged replica keeps for itself; begins zeroed */
+    struct group_kept kept;
+    struct log_hold hold;
+};
 
 /* These two are called at each upkeep, in this order. Each returns the index up to which the log
  * may be dropped: since no follower needs it, and since the pool overflows. */
@@ -30,11 +42,13 @@ void group_pins_dropped(struct group *g, uint64_t bytes); /* of entries that hav
 /* A snapshot of at least that index begins. */
 void group_pins_snapshot(struct group *g, uint64_t follower, uint64_t index);
 void group_pins_repair(struct group *g, const struct raft_message *m); /* a report, or its end */
-void group_pins_wrote(struct group *g, uint64_t bytes, bool new_entry);
-bool group_pins_hurry(const struct group *g); /* writers wait for a copy, or are about to */
+void group_pins_wrote(struct group *g, uint64_t bytes);
+bool group_pins_hurry(const struct group *g); /* the default of move-rate-bytes is to be lifted */
 void group_pins_end(struct group *g);
 
 /* Of the log's entries after that index, taken to be of its average size. */
 uint64_t group_pins_weight_after(const struct group *g, uint64_t index);
-/* Changes a share of a counter of the node, such as log_kept. Returns the counter's new value. */
-uint64_t group_pins_share(uint64_t *counter, uint64_t *inout_share, uint64_t share);
+/* Counts the last `entries` of the log as waiting for a copy of rows_bytes; two zeros end that.
+ * Returns whether more may wait, within the limits of a follower. */
+bool group_pins_spill(struct group *g, struct group_spilled *s, uint64_t entries,
+                      uint64_t rows_bytes);

@@ -30,7 +30,7 @@ struct group_repair {
     int error;
     uint64_t again_us;
     uint64_t paused_applied, paused_commit; /* when it last applied nothing */
-    uint64_t kept_share;                    /* of node->log_kept */
+    struct group_spilled spilled;
 
     /* the copy */
     enum phase phase;
@@ -363,16 +363,15 @@ static uint64_t backlog_end(const struct group *g, const struct group_repair *x)
 static void spill(struct group *g, struct group_repair *x)
 {
     bool pauses = group_repair_pauses(g);
-    uint64_t weight =
-        pauses || g->applied < backlog_end(g, x) ? group_pins_weight_after(g, g->applied) : 0;
-    uint64_t kept = group_pins_share(&g->shard->node->log_kept, &x->kept_share, weight);
+    uint64_t entries =
+        pauses || g->applied < backlog_end(g, x) ? group_log_last(&g->log) - g->applied : 0;
+    bool room = group_pins_spill(g, &x->spilled, entries, x->total);
     /* The copy can't end without the entries up to S, nor before a leader has committed one of its
      * own. */
     bool needed = g->commit < x->index || group_log_term(&g->log, g->commit) != raft_term(g->raft);
-    bool room = kept < 2 * g->of->options.log_pool_bytes && !node_disk_short(g->shard->node);
     if (pauses && (needed || room))
         x->paused_commit = g->commit;
-    if (weight != 0 && !PLANTED(repair_stops_acknowledging))
+    if (entries != 0 && !PLANTED(repair_stops_acknowledging))
         group_step(g, &(struct raft_event){.type = RAFT_SPILL, .spill = backlog_end(g, x)});
 }
 
@@ -423,7 +422,7 @@ void group_repair_free(struct group *g)
     if (x == NULL)
         return;
     copy_free(x);
-    group_pins_share(&g->shard->node->log_kept, &x->kept_share, 0);
+    group_pins_spill(g, &x->spilled, 0, 0);
     free(x);
     g->rare->repair = NULL;
 }

@@ -16,8 +16,8 @@
  * goes on applying as far as it can. A snapshot from the leader cancels the repair.
  *
  * A replica that applies nothing goes on acknowledging. Its committed entries leave memory, and are
- * read back later. They count towards the node's pool (group/group_pins.h), and at twice the pool
- * it takes no more. While its REPORTs show progress, the leader slows the writers to avoid that. */
+ * read back later. They have the limits of a follower's entries (group/group_pins.h). Beyond those
+ * it takes no more, so writers wait for the copy if the majority needs this replica. */
 #pragma once
 
 #include "group/group_heal.h"

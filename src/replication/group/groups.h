@@ -74,7 +74,8 @@ struct groups_options {
     uint64_t birth;
     struct raft_limits limits;
     /* Flushed entries are kept for followers that are behind (group/group_pins.h): so many bytes by
-     * each group, and more from a pool of the node. Without a pool no writer is slowed. */
+     * each group, and more from a pool of the node. Without a pool, a follower holds any amount
+     * while it makes progress. */
     uint64_t log_keep_bytes, log_pool_bytes;
 };
 

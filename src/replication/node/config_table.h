@@ -172,8 +172,7 @@
     X(BYTES, log_bytes_max, "log-bytes-max", NULL, "0", 0, INT64_MAX, NULL, START,                 \
       "size that the commit log is kept below by flushing it; files kept for reuse take up to "    \
       "three quarters of it more; 0: four times table-memory, from 1gb to 2gb. A quarter of it "   \
-      "is kept for replicas that catch up: a copy that would need more lifts the default "         \
-      "move-rate-bytes, and then slows its partition's writers")                                   \
+      "is kept for absent replicas. While a replica catches up, the log can exceed it")            \
     X(INT, io_threads, "io-threads", NULL, "0", 0, 64, NULL, START,                                \
       "background threads that read from the cold tier; 0: two a core")                            \
     X(ENUM, io_backend, "io-backend", NULL, "auto", 0, 0, "auto|epoll|io_uring", START,            \

@@ -7,6 +7,7 @@
 #include "node/busy.h"
 #include "node/flush_events.h"
 #include "node/hits.h"
+#include "node/log_holds.h"
 #include "node/recovery_notes.h"
 #include "node/refused.h"
 #include "node/sizes.h"
@@ -25,6 +26,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
         slot_place(slot_layers(options->partitions, RING_LAYERS_MAX), 0, options->partitions);
     node->refused = refused_create();
     node->flush_events = flush_events_create();
+    node->log_holds = log_holds_create();
     node->recovery_notes = recovery_notes_create();
     node->sizes = sizes_create();
     node->leader_hints = mem_zalloc(node->places * sizeof(*node->leader_hints));
@@ -66,6 +68,7 @@ void node_free(struct node *node)
     buffer_free(&node->libraries);
     free(node->refused);
     free(node->flush_events);
+    log_holds_free(node->log_holds);
     recovery_notes_free(node->recovery_notes);
     sizes_free(node->sizes);
     free(node->leader_hints);

@@ -306,8 +306,10 @@ struct node {
     struct pace moves;  /* of the rows that are sent to replicas, as the cluster's setting says */
     struct pace scrubs; /* of the rows that are compared; so too */
     bool moves_given;   /* move-rate-bytes was set, so it is never lifted; relaxed atomic */
-    /* The use of the log's pool by all shards (group/group_pins.h). Relaxed atomics. */
-    uint64_t log_kept, log_spent;
+    /* The weight and number of entries that all shards keep (group/group_pins.h). Relaxed atomics.
+     */
+    uint64_t log_kept, log_kept_entries;
+    struct log_holds *log_holds;
     uint64_t scrub_every_us;    /* each partition's; relaxed atomic; 0: only when asked for */
     uint32_t election_extra_ms; /* node/timing.h; relaxed atomic */
     int (*groups_replay)(struct groups *groups, const struct log_record *record);
@@ -358,6 +360,8 @@ static inline bool node_has_field_ttls(const struct node *node)
 {
     return __atomic_load_n(&node->field_ttls, __ATOMIC_ACQUIRE);
 }
+
+#define NODE_GROW_PART 3 /* grow_bytes is this part of the space that is left before -DISKFULL */
 
 static inline bool node_disk_short(const struct node *node)
 {

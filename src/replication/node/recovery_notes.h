@@ -34,6 +34,7 @@ enum recovery_kind {
     RECOVERY_NO_FLUSH,   /* quorum replicas of `node` refuse writes: its flushes fail */
     RECOVERY_ONE_COPY,   /* `node` has damaged rows, and `other` is the only live owner without */
     RECOVERY_MOVE_WAITS, /* a move would take the last whole copy from `node` */
+    RECOVERY_OUTPACED,   /* `node` copies `sent` bytes a second, and clients write `total` */
     RECOVERY_KINDS
 };
 
@@ -42,7 +43,7 @@ struct recovery_note {
     uint64_t kind, node, other;
     uint64_t partitions, first;   /* how many, and the lowest place */
     uint64_t sent, total, behind; /* bytes, bytes, entries */
-    uint64_t still, delays;       /* partitions without progress; with writers that are slowed */
+    uint64_t still, delays;       /* partitions without progress; with writers that 0.5.0 slows */
     uint64_t attempt, healed_ms;  /* the highest; the latest, wall time */
 };
 

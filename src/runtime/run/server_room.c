@@ -173,7 +173,7 @@ static void make_do(struct server *server, const struct room *r)
 static void allow(struct server *server, const struct room *r, bool waits)
 {
     struct node *node = server->shared.node;
-    uint64_t bytes = r->is_short ? 0 : (r->free_bytes - r->kept_bytes) / 3;
+    uint64_t bytes = r->is_short ? 0 : (r->free_bytes - r->kept_bytes) / NODE_GROW_PART;
     uint64_t limit_lsn = committer_end_lsn(server->shared.committer) + bytes;
     if (bytes > GROW_BYTES_PLENTY)
         limit_lsn = UINT64_MAX;

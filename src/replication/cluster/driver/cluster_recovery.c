@@ -16,15 +16,13 @@
 #define BLOCKED_REPORTS 3
 #define STALLED_REPORTS 5
 
-/* Returns whether writers wait for one of them. */
-static bool note_copies(const struct cluster_view *view, const struct group *g,
+static void note_copies(const struct cluster_view *view, const struct group *g,
                         struct recovery_list *list)
 {
     static const uint8_t kinds[] = {[GROUP_COPY_LOG] = RECOVERY_LOG,
                                     [GROUP_COPY_SNAPSHOT] = RECOVERY_SNAPSHOT,
                                     [GROUP_COPY_REPAIR] = RECOVERY_REPAIR};
     const struct raft_config *config = group_config(g);
-    bool delays = false;
     for (unsigned i = 0; i < config->count; i++) {
         struct group_copy copy;
         uint64_t node = config->members[i].node;
@@ -38,11 +36,15 @@ static bool note_copies(const struct cluster_view *view, const struct group *g,
                                                         .total = copy.total,
                                                         .behind = copy.behind,
                                                         .still = !copy.moves,
-                                                        .delays = copy.delays,
                                                         .attempt = copy.attempt});
-        delays |= copy.delays;
+        if (group_copy_is_outpaced(&copy))
+            recovery_list_add(list, &(struct recovery_note){.kind = RECOVERY_OUTPACED,
+                                                            .node = node,
+                                                            .partitions = 1,
+                                                            .first = group_id(g),
+                                                            .sent = copy.copied_per_s,
+                                                            .total = copy.written_per_s});
     }
-    return delays;
 }
 
 static bool is_stuck_full(const struct shard *s)
@@ -63,13 +65,13 @@ static void note_refusal(const struct shard *s, unsigned place, struct recovery_
 /* Whatever the cause, writes fail if the leader has entries or refuses them, and applies none. A
  * blocked follower counts too, since blocked replicas may pass the leadership around. */
 static void note_stall(const struct cluster_facts *f, const struct shard *s, const struct group *g,
-                       bool delays, struct recovery_list *list)
+                       struct recovery_list *list)
 {
     unsigned place = group_id(g);
     struct node_recovery *own = &s->node->parts[place].recovery;
     struct group_status status;
     group_status(g, &status);
-    bool waits = status.raft.last_index > status.raft.applied || delays || is_stuck_full(s);
+    bool waits = status.raft.last_index > status.raft.applied || is_stuck_full(s);
     bool stalls =
         status.raft.applied == own->applied && (status.blocked || (group_leads(g) && waits));
     own->applied = status.raft.applied;
@@ -156,8 +158,10 @@ void cluster_recovery_look(struct cluster_shard *cs)
     struct groups *gs = s->node->groups[s->id];
     bool works = !s->view->removed && !node_disk_failed(s->node); /* else nothing heals here */
     const struct group *g;
-    for (uint32_t at = 0; works && (g = groups_next(gs, &at)) != NULL;)
-        note_stall(&f, s, g, note_copies(s->view, g, &list), &list);
+    for (uint32_t at = 0; works && (g = groups_next(gs, &at)) != NULL;) {
+        note_copies(s->view, g, &list);
+        note_stall(&f, s, g, &list);
+    }
     const struct quorum *q;
     for (uint32_t at = 0; works && (q = quorums_next(gs, &at)) != NULL;)
         note_refusal(s, quorum_place(q), &list);

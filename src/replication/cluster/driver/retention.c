@@ -21,12 +21,14 @@ static uint64_t lower(uint64_t a, uint64_t b)
 void retention_rewrite(struct retention_shard *r, uint64_t end_lsn, uint64_t room_bytes)
 {
     uint64_t cut_lsn = __atomic_load_n(&r->cut_lsn, __ATOMIC_RELAXED);
-    uint64_t bytes_max = room_bytes != 0 ? lower(room_bytes, r->log_bytes_max) : r->log_bytes_max;
-    if (end_lsn <= cut_lsn || end_lsn - cut_lsn < bytes_max || end_lsn < r->rewrite_next_lsn)
+    /* What followers hold would only be copied, so it is no reason for a rewrite. Nor are its
+     * copies a reason for the next one. */
+    uint64_t kept = __atomic_load_n(&r->shard->node->log_kept, __ATOMIC_RELAXED);
+    uint64_t bytes_max =
+        kept + (room_bytes != 0 ? lower(room_bytes, r->log_bytes_max) : r->log_bytes_max);
+    if (end_lsn <= cut_lsn || end_lsn - cut_lsn < bytes_max || end_lsn < r->rewrite_next_lsn + kept)
         return;
-    /* The copies of what followers hold must not be the reason for the next rewrite. */
-    r->rewrite_next_lsn = end_lsn + r->log_segment_bytes +
-                          __atomic_load_n(&r->shard->node->log_kept, __ATOMIC_RELAXED);
+    r->rewrite_next_lsn = end_lsn + r->log_segment_bytes;
     shard_flush(r->shard);
     groups_rewrite(r->groups, end_lsn - bytes_max / 2);
 }

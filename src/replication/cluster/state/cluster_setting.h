@@ -20,7 +20,7 @@
     X(MOVE_RATE_BYTES, "move-rate-bytes", BYTES, 32 << 20, 64 << 10, UINT64_C(1) << 40,            \
       "bytes a second that one node sends of partitions which move or are rebuilt; 0: no limit. "  \
       "A copy that can't keep up with a strong partition's writes lifts the default, but not a "   \
-      "value that was set, and then slows those writers")                                          \
+      "value that was set")                                                                        \
     X(AUTO_REMOVE_AFTER, "auto-remove-after", DURATION, 0, 10000, 2592000000,                      \
       "a member that has been dead for this long is removed, if nothing loses its majority by "    \
       "that; 0: only CLUSTER REMOVE removes members")                                              \

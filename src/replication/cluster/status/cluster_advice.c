@@ -317,6 +317,15 @@ static void steps_recovery(const struct cluster_facts *f, struct cluster_health 
             add_step(h, n->node,
                      "keep node %s: its moves wait until damaged rows have healed from its copy",
                      name);
+        else if (n->kind == RECOVERY_OUTPACED)
+            add_step(h, n->node,
+                     "node %s copies more slowly than clients write: %scheck its link and disk, or "
+                     "write less until it has caught up",
+                     name,
+                     __atomic_load_n(&f->node->moves_given, __ATOMIC_RELAXED) &&
+                             pace_rate(&f->node->moves) != 0
+                         ? "raise move-rate-bytes, "
+                         : "");
     }
     if (h->tally.stalled > 0 && h->step_count == 0)
         add_step(h, 0, "wait if replicas are healing; else ask each node for its own status");

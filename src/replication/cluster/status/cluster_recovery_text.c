@@ -26,6 +26,7 @@ static const struct {
     [RECOVERY_NO_FLUSH] = {"no_flush", "refuses writes of", ": its flushes fail"},
     [RECOVERY_ONE_COPY] = {"one_copy", "can heal", " only from node "},
     [RECOVERY_MOVE_WAITS] = {"move_waits", "keeps", " until another copy is whole"},
+    [RECOVERY_OUTPACED] = {"outpaced", "falls behind in", ""},
 };
 
 const char *cluster_recovery_kind(const struct recovery_note *n)
@@ -48,6 +49,9 @@ void cluster_recovery_say(const struct cluster_view *view, const struct recovery
                   n->other != 0 ? cluster_look_name(view, n->other) : "");
     if (n->kind == RECOVERY_LOG)
         buffer_printf(out, ": %" PRIu64 " %s behind", COUNTED(n->behind, "entry", "entries"));
+    else if (n->kind == RECOVERY_OUTPACED)
+        buffer_printf(out, ": it copies %s/s, and clients write %s/s",
+                      number_format_size(sent, n->sent), number_format_size(total, n->total));
     else if (n->total > 0)
         buffer_printf(out, ": %s of about %s", number_format_size(sent, n->sent),
                       number_format_size(total, n->total));

@@ -293,15 +293,20 @@ static void put_recovery(const struct cluster_report *r, const struct recovery_l
     for (const struct recovery_note *n = list->notes; n < list->notes + list->count; n++) {
         BUFFER_AUTO struct buffer text = {0};
         cluster_recovery_say(r->facts.view, n, &text);
-        put_map(r, 9);
+        bool has_rates = n->kind == RECOVERY_OUTPACED;
+        put_map(r, has_rates ? 11 : 9);
         put_field(r, "kind", cluster_recovery_kind(n));
         put_field(r, "node", cluster_look_name(r->facts.view, n->node));
         put_field_int(r, "partitions", (int64_t)n->partitions);
-        put_field_int(r, "bytes_sent", (int64_t)n->sent);
-        put_field_int(r, "bytes_total", (int64_t)n->total);
+        put_field_int(r, "bytes_sent", has_rates ? 0 : (int64_t)n->sent);
+        put_field_int(r, "bytes_total", has_rates ? 0 : (int64_t)n->total);
         put_field_int(r, "entries_behind", (int64_t)n->behind);
         put_field_int(r, "attempt", (int64_t)n->attempt);
         put_field_int(r, "slowed", (int64_t)n->delays);
+        if (has_rates) {
+            put_field_int(r, "bytes_copied_per_s", (int64_t)n->sent);
+            put_field_int(r, "bytes_written_per_s", (int64_t)n->total);
+        }
         put_text(r, "text");
         reply_write_bulk(r->out, buffer_slice(&text));
     }

@@ -8,7 +8,6 @@
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/fetch.h"
-#include "group/group_copy.h"
 #include "group/group_heal.h"
 #include "group/group_large.h"
 #include "group/groups.h"
@@ -730,18 +729,11 @@ void serve_plain(struct serve_item *i, struct group *g)
         item_read(i, g);
 }
 
-/* Whether a write waits for a copy of the partition: to a follower, or into the spread keyspace.
- * Transactions that have their locks go on. */
-static bool write_waits(const struct serve_item *i, struct group *g)
+/* Whether a write waits for the copy of its home into the spread keyspace. */
+static bool write_waits(const struct serve_item *i)
 {
     const struct reach *r = i->batch->front->reach;
-    struct machine_opened o;
-    if (unlikely(r->reshard_step != RESHARD_IDLE) && reshard_delays(r, &i->request))
-        return true;
-    return i->request.write && unlikely(group_delays_writes(g)) &&
-           machine_bytes_open(i->request.command, &o) &&
-           (o.op == MACHINE_RUN || o.op == MACHINE_EXEC || o.op == MACHINE_SCRIPT ||
-            o.op == MACHINE_LOCK || o.op == MACHINE_FILL);
+    return unlikely(r->reshard_step != RESHARD_IDLE) && reshard_delays(r, &i->request);
 }
 
 void serve_begin(struct serve_item *i)
@@ -767,7 +759,7 @@ void serve_begin(struct serve_item *i)
         serve_end(i, SERVE_MOVED);
     } else if (g == NULL || !group_leads(g)) {
         serve_moved(i, g);
-    } else if (write_waits(i, g)) {
+    } else if (write_waits(i)) {
         serve_block(i, &nobody); /* the next tick checks again */
     } else if (serve_in_lane(i)) {
         lane_enter(i);

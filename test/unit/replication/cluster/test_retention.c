@@ -166,9 +166,12 @@ static void test_long_log_is_halved(void **state)
     assert_int_equal(rewrite_at(5000, 4000), 3000);
     assert_int_equal(rewrite_at(8999, 0), 3000);
     w.node->log_kept = 100;
-    assert_int_equal(rewrite_at(9000, 50000), 5000);
-    assert_int_equal(rewrite_at(9899, 0), 5000); /* a segment and log_kept must pass */
-    assert_int_equal(rewrite_at(9900, 0), 5900);
+    assert_int_equal(rewrite_at(9099, 50000), 3000); /* the log may be longer by what is kept */
+    assert_int_equal(rewrite_at(9100, 50000), 5050);
+    assert_int_equal(rewrite_at(9999, 0), 5050); /* a segment and log_kept must pass */
+    assert_int_equal(rewrite_at(10000, 0), 5950);
+    w.node->log_kept = 0;
+    assert_int_equal(rewrite_at(10800, 0), 6800);
 }
 
 static void test_full_disk_releases_flushed_log(void **state)

@@ -52,6 +52,20 @@ static void test_copies_are_summed(void **state)
     assert_int_equal(notes_at(node->mono_us + RECOVERY_VALID_US), 0);
 }
 
+static void test_outpaced_node_has_rates_and_remedy(void **state)
+{
+    TELL(N1, 0, RECOVERY_OUTPACED, N3, .partitions = 1, .sent = 1 << 20, .total = 4 << 20);
+    TELL(N2, 1, RECOVERY_OUTPACED, N3, .partitions = 2, .sent = 1 << 20, .total = 2 << 20);
+    expect_in("CLUSTER STATUS", "node n3 falls behind in 3 partitions: it copies 2.0 MiB/s, and "
+                                "clients write 6.0 MiB/s\r\n");
+    expect_in("CLUSTER STATUS", "bytes_total\r\n:0\r\n");
+    expect_in("CLUSTER STATUS", "bytes_written_per_s\r\n:6291456\r\n");
+    expect_in("CLUSTER STATUS", "node n3 copies more slowly than clients write: check its link");
+    node->node->moves_given = true;
+    pace_set(&node->node->moves, 1 << 20, node->mono_us);
+    expect_in("CLUSTER STATUS", "than clients write: raise move-rate-bytes, check its link");
+}
+
 static void test_bad_reports(void **state)
 {
     BUFFER_AUTO struct buffer report = {0};
@@ -187,6 +201,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         THREE(test_copies_are_summed),
+        THREE(test_outpaced_node_has_rates_and_remedy),
         THREE(test_bad_reports),
         THREE(test_only_failing_writes_degrade_others),
         THREE(test_remedies),
