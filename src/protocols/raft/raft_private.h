@@ -90,6 +90,8 @@ struct raft_inflights {
 struct raft_sending {
     uint64_t index, stream, offset; /* what is wanted next; index 0: a new one */
     uint64_t due_us;                /* asked for again then */
+    uint64_t sent_round;            /* in which the unanswered chunk left; 0: there is none */
+    bool queued;                    /* at the last tick, no later round had been answered */
     bool reading;                   /* the caller was asked */
     bool stalls;                    /* the last chunk was asked for again */
 };

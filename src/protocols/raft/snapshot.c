@@ -32,6 +32,7 @@ static uint64_t answer_us(const struct raft *r)
 static void chunk_ask(struct raft *r, struct raft_peer *p)
 {
     struct raft_sending *s = p->sending;
+    s->sent_round = 0;
     if (s->reading)
         return;
     if (r->now_us - p->heard_us > answer_us(r)) {
@@ -49,7 +50,7 @@ static void chunk_ask(struct raft *r, struct raft_peer *p)
 
 static void sending_renew(struct raft *r, struct raft_sending *s) /* with a new one, soon */
 {
-    s->index = s->stream = s->offset = 0;
+    s->index = s->stream = s->offset = s->sent_round = 0;
     s->due_us = r->now_us + raft_ms(r->limits->heartbeat_ms);
 }
 
@@ -67,10 +68,24 @@ void raft_snapshot_end(struct raft_peer *p)
     p->sending = NULL;
 }
 
+/* Until a later heartbeat is answered, the chunk may be queued on a narrow link, and then it has
+ * yet to be stored. Repeats would delay all chunks on that link, and so cause ever more repeats. */
+static bool chunk_is_under_way(struct raft_peer *p)
+{
+    struct raft_sending *s = p->sending;
+    bool was_queued = s->queued;
+    s->queued = p->round <= s->sent_round;
+    return s->sent_round != 0 && (s->queued || was_queued);
+}
+
 void raft_snapshot_tick(struct raft *r, struct raft_peer *p)
 {
     if (r->now_us < p->sending->due_us)
         return;
+    if (chunk_is_under_way(p)) {
+        p->sending->due_us = r->now_us + answer_us(r);
+        return;
+    }
     p->sending->reading = false; /* the caller may have forgotten, */
     p->sending->stalls = true;   /* and the follower */
     chunk_ask(r, p);
@@ -131,6 +146,8 @@ void raft_on_chunk(struct raft *r, const struct raft_event *event)
     s->index = c->index;
     s->stream = c->stream;
     s->due_us = r->now_us + answer_us(r);
+    s->sent_round = r->round;
+    s->queued = false;
     chunk_send(r, p, c);
 }
 

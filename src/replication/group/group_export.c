@@ -22,7 +22,6 @@
 #define RUNNING_US       2000000  /* since the last question */
 #define POLL_US          20000    /* while an export waits to open */
 #define FLUSH_WAIT_US    30000000 /* then a repair is refused, and asks another replica */
-#define QUEUED_US        30000000 /* then a chunk is repeated even into a congested link */
 #define IDLE_US          60000000
 
 struct group_export {
@@ -41,7 +40,7 @@ struct group_export {
     uint64_t wanted_offset, offset; /* of `chunk` */
     struct buffer chunk;
     bool have, last, told; /* told: the core was given a chunk, so it knows the stream */
-    uint64_t used_us, began_us, sent_us;
+    uint64_t used_us, began_us;
     /* The chunk has a place in the node's queue (node/pace.h); rate: when it was taken. */
     bool placed;
     uint64_t place_us, rate;
@@ -288,7 +287,6 @@ static void export_answer(struct group *g, struct group_export *x)
     event.chunk.chunk = &chunk;
     x->over |= x->st != 0;
     x->told = true;
-    x->sent_us = g->shard->now_us;
     if (g->state != GROUP_RUNNING || g->doomed)
         return;
     if (x->repair_node != 0)
@@ -362,24 +360,6 @@ bool group_sending(const struct group *g, uint64_t to, struct group_sending *ret
     return false;
 }
 
-/* On a congested link an unanswered chunk is probably still queued. Repeats would delay all chunks,
- * and so cause ever more repeats. Returns true if it has told the asker to wait. */
-static bool export_defers_repeat(struct group *g, struct group_export *x)
-{
-    const struct raft_member *to = raft_config_find(raft_config(g->raft), x->to);
-    if (to == NULL || g->shard->now_us >= x->sent_us + QUEUED_US ||
-        env_backlog(g->shard->env, to->node).bytes == 0)
-        return false;
-    x->wanted = false;
-    if (x->repair_node != 0)
-        group_repair_send(g, x->to, x->repair_node,
-                          &(struct message_repair){.step = REPAIR_WAIT, .stream = x->stream});
-    else
-        group_step(g, &(struct raft_event){.type = RAFT_SNAPSHOT_CHUNK,
-                                           .chunk = {.to = x->to, .st = ST_AGAIN}});
-    return true;
-}
-
 static void export_pass(struct group *g, struct group_export *x)
 {
     if (export_busy(x))
@@ -392,8 +372,6 @@ static void export_pass(struct group *g, struct group_export *x)
             return;
         }
         x->st = x->have && x->wanted_offset == x->offset ? 0 : ST_NOTFOUND;
-        if (x->st == 0 && g->state == GROUP_RUNNING && !g->doomed && export_defers_repeat(g, x))
-            return;
         x->answer = true;
     }
     if (x->answer && export_may_go(g, x))
