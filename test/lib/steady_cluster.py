@@ -24,6 +24,7 @@ MARKS = list({binascii.crc_hqx(key, 0) % 16384 // 64: key for key in (b"mark:%d"
 LOOK_S = 0.2  # between looks at the cluster, which take processor time from it
 ERRORS_SHOWN = 4  # kinds, for each step
 PACE = 1 / 3  # of what the cluster can take
+PACE_KEPT, PACE_S = 0.8, 10  # writers keep their pace if they do this part of their steps, over so many seconds
 
 
 def clock(seconds):
@@ -98,6 +99,29 @@ class SteadyCluster(Cluster):
     def wait_served(self):
         before = {client: len(client.waits) for client in self.clients if client.thread.is_alive()}
         self.until("a success of each client", lambda: all(len(client.waits) > steps for client, steps in before.items()))
+
+    def wait_pace(self):
+        """Waits until the writers of rows keep their pace."""
+        writers = [client for client in self.clients if isinstance(client, Rows)]
+        begin, due = time.time(), sum(PACE_S / client.interval_s for client in writers)
+
+        def keep_pace():
+            since = time.time() - PACE_S
+            return since > begin and sum(ended > since for client in writers for _, ended in client.waits) >= PACE_KEPT * due
+
+        self.until("the writers keep their pace", keep_pace)
+
+    @contextlib.contextmanager
+    def avoided(self, i):
+        """The clients use only the other nodes."""
+        for client in self.clients:
+            client.keyspace.avoided = self.nodes[i]
+        try:
+            self.wait_served()
+            yield
+        finally:
+            for client in self.clients:
+                client.keyspace.avoided = None
 
     def written_bytes(self, *keyspaces):
         return sum(client.written_bytes for client in self.clients if not keyspaces or client.keyspace.name in keyspaces)

@@ -22,9 +22,12 @@ class Keyspace:
 
     def __init__(self, servers, name):
         self.servers, self.name = servers, name
+        self.avoided = None  # clients leave this server
 
     def connect(self, **options):
-        conn = random.choice([server for server in self.servers if server.alive()] or self.servers).connect(**options)
+        server = random.choice([server for server in self.servers if server.alive() and server is not self.avoided] or self.servers)
+        conn = server.connect(**options)
+        conn.server = server
         conn.must("KEYSPACE", "USE", self.name)
         return conn
 
@@ -64,6 +67,8 @@ class Steady(Tally):
         return time.monotonic() - since if since else 0
 
     def step(self, conn):
+        if self.keyspace.avoided and conn.server is self.keyspace.avoided:
+            raise Closed
         now = time.monotonic()
         if not self.waiting_since:
             self.due = max(self.due + self.interval_s, now - CATCH_UP_S)
