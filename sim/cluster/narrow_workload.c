@@ -17,7 +17,7 @@
 #define NARROW_PER_S  (WRITTEN_PER_S * 2 / 5)
 #define WIDER_PER_S   (WRITTEN_PER_S * 8 / 5)
 #define DISK_BYTES    (UINT64_C(1) << 20) /* left before -DISKFULL */
-#define MEMORY_BYTES  (UINT64_C(64) << 10)
+#define MEMORY_BYTES  (UINT64_C(16) << 10)
 #define BURST_TICKS   8
 #define EXCESS_TICKS  15 /* a leader checks its limits twice a second */
 #define COPIES_MAX    2
@@ -45,6 +45,16 @@ static struct group_copy copy_to(struct twin *t, unsigned node)
     return copy;
 }
 
+/* Whether the leader has dropped entries that the follower has not acknowledged. */
+static bool lost_entries(struct twin *t, unsigned leader, unsigned follower)
+{
+    const struct group *g = replica_at(t, leader);
+    uint64_t match, heard_us;
+    return raft_progress(g->raft, replica_at(t, follower)->log.state.replica, &match, &heard_us) ==
+               0 &&
+           match < g->log.state.base_index;
+}
+
 static void set_link(struct twin *t, uint64_t bytes_per_s)
 {
     for (unsigned node = 1; node <= t->nodes; node++)
@@ -65,7 +75,7 @@ static void begin(struct twin *t)
         n->bursty = t->replicas > 3 ? t->avoided : 0;
         t->avoided = node;
     }
-    leader->cluster->options.sizes_us = 60000000;      /* so that it reports copies */
+    leader->cluster->options.sizes_us = 60000000; /* so that it reports copies */
     if (n->limit == LIMIT_DISK)
         leader->node->grow_bytes = DISK_BYTES / NODE_GROW_PART;
     if (n->limit == LIMIT_MEMORY)
@@ -95,19 +105,31 @@ static void check_kept(struct twin *t, struct narrow *n)
                    "the leader keeps %" PRIu64 " bytes in %" PRIu64 " entries", bytes, entries);
 }
 
+/* Each direction opens for one tick of a burst. Answers just miss theirs, so they are always late.
+ */
+static void make_bursts(struct twin *t, struct narrow *n)
+{
+    unsigned phase = n->ticks++ % BURST_TICKS;
+    uint64_t until_us =
+        world_now_us(t->sim.world) + UINT64_C(1000) * TWINS_TICK_MS * (BURST_TICKS - 1);
+    if (phase == 0)
+        net_clog(t->sim.net, n->leader, n->bursty, until_us);
+    if (phase == BURST_TICKS - 1)
+        net_clog(t->sim.net, n->bursty, n->leader, until_us);
+}
+
 static void tick(struct twin *t)
 {
     struct narrow *n = t->ctx;
     struct world *w = t->sim.world;
-    if (n->bursty != 0 && n->ticks++ % BURST_TICKS == 0)
-        net_clog(t->sim.net, n->leader, n->bursty,
-                 world_now_us(w) + UINT64_C(1000) * TWINS_TICK_MS * (BURST_TICKS - 1));
+    if (n->bursty != 0)
+        make_bursts(t, n);
     /* This stands for the default of move-rate-bytes, which the leader has to lift. */
     struct shard *leader = replica_at(t, n->leader)->shard;
     pace_set(&leader->node->moves, WRITTEN_PER_S / 2, leader->now_us);
     check_kept(t, n);
-    if (n->bursty != 0 && copy_to(t, n->bursty).attempt > 0)
-        world_fail(w, "copies", "node %u keeps up, but needs a snapshot", n->bursty);
+    if (n->bursty != 0 && lost_entries(t, n->leader, n->bursty))
+        world_fail(w, "copies", "node %u keeps up, but the log is not kept for it", n->bursty);
     if (!t->slow)
         return;
     uint32_t attempt = copy_to(t, t->avoided).attempt;

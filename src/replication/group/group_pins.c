@@ -30,7 +30,7 @@ struct group_pin {
     uint64_t attempt_written; /* the group's `written` when that copy began */
     struct log_hold hold;
     struct pin_sample {
-        uint64_t began_us, began_written, copied;
+        uint64_t us, copied, written;
     } sample;                                      /* the measurement of rates that is under way */
     uint64_t report_us, report_sent, report_total; /* of its repair */
 };
@@ -38,9 +38,10 @@ struct group_pin {
 struct group_pins {
     struct group_pin list[RAFT_MEMBERS_MAX];
     uint64_t term;
-    uint64_t commits[LEVEL_LOOKS]; /* at the last looks, the oldest first */
-    uint64_t flushed, kept_bytes;  /* the log has so much up to that index */
-    uint64_t written;              /* bytes of all commands that were proposed */
+    uint64_t commits[LEVEL_LOOKS];  /* at the last looks, the oldest first */
+    uint64_t flushed, kept_bytes;   /* the log has so much up to that index */
+    uint64_t written;               /* bytes of all commands that were proposed */
+    uint64_t look_us, look_written; /* at the last look */
     struct group_kept kept;
     unsigned overflows; /* looks in a row at which the disk or the index has overflowed */
 };
@@ -274,22 +275,23 @@ static uint64_t pin_progress(struct group *g, struct group_pin *pin, uint64_t ma
     return c->kind == GROUP_COPY_LOG ? taken : less(c->sent, was.sent);
 }
 
-/* The time in which a copy waits to begin, or is installed, says nothing about its rate. */
+/* The time in which a copy waits to begin, or is installed, says nothing about its rate. On a
+ * narrow link progress comes in rare steps, so a measurement lasts until it has one. */
 static void pin_measure(const struct group *g, struct group_pin *pin, uint64_t copied)
 {
     struct group_copy *c = &pin->copy;
     struct pin_sample *s = &pin->sample;
-    uint64_t written = g->rare->pins->written, us = g->shard->now_us - s->began_us;
-    bool runs =
-        pin->catches_up && s->began_us != 0 && (c->kind == GROUP_COPY_LOG || c->sent < c->total);
-    s->copied += copied;
-    if (runs && us < RATES_US)
-        return;
-    if (runs) {
-        c->copied_per_s = scaled(s->copied, SECOND_US, us);
-        c->written_per_s = scaled(written - s->began_written, SECOND_US, us);
+    const struct group_pins *ps = g->rare->pins;
+    if (ps->look_us != 0 && (c->kind == GROUP_COPY_LOG || (c->sent > 0 && c->sent < c->total))) {
+        s->us += g->shard->now_us - ps->look_us;
+        s->copied += copied;
+        s->written += ps->written - ps->look_written;
     }
-    *s = (struct pin_sample){g->shard->now_us, written, 0};
+    if (pin->catches_up && (s->us < RATES_US || s->copied == 0))
+        return;
+    c->copied_per_s = pin->catches_up ? scaled(s->copied, SECOND_US, s->us) : 0;
+    c->written_per_s = pin->catches_up ? scaled(s->written, SECOND_US, s->us) : 0;
+    *s = (struct pin_sample){0};
 }
 
 /* Returns the lowest index behind which the entries up to `last` weigh no more than a group may
@@ -322,7 +324,7 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     /* A follower that only answers late lacks little. */
     if (!copies && (match >= ps->commits[0] || (c->moves && match >= keep_floor(g, g->commit)))) {
         pin->catches_up = false;
-        pin->rows_bytes = c->copied_per_s = c->written_per_s = c->attempt = 0;
+        pin->rows_bytes = c->attempt = 0;
     } else if (copies || (done > 0 && match < ps->flushed && pooled_weight(g, ps) > 0)) {
         pin->catches_up = true;
     }
@@ -421,6 +423,8 @@ uint64_t group_pins_look(struct group *g)
     if (ps != NULL && needed) {
         memmove(ps->commits, ps->commits + 1, (LEVEL_LOOKS - 1) * sizeof(*ps->commits));
         ps->commits[LEVEL_LOOKS - 1] = g->commit;
+        ps->look_us = g->shard->now_us;
+        ps->look_written = ps->written;
     } else {
         group_pins_end(g);
     }
