@@ -134,7 +134,7 @@ static void test_read_stays_before_write(void **state)
     end();
 }
 
-/* Each of them would fill the budget alone. They are read one after the other. */
+/* The copies of each would exceed the budget. They are read one after the other. */
 static void test_long_requests_take_turns(void **state)
 {
     static const char head[] = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$300000\r\n";
@@ -146,14 +146,17 @@ static void test_long_requests_take_turns(void **state)
         c[i] = client_connect(&rig, 1);
         send_text(c[i], head);
         rig_run(&rig, 10000);
-        assert_int_equal(session_state(c[i]->session), i < 2 ? SESSION_IDLE : SESSION_BLOCKED);
+        assert_int_equal(session_state(c[i]->session), i == 0 ? SESSION_IDLE : SESSION_BLOCKED);
     }
-    client_free(c[2]);                     /* a waiter leaves */
-    client_expect(c[1], value, "+OK\r\n"); /* it overdraws */
-    rig_run(&rig, 300000);
-    assert_int_equal(session_state(c[3]->session), SESSION_IDLE);
-    client_expect(c[3], value, "+OK\r\n");
-    client_expect(c[0], value, "+OK\r\n");
+    client_free(c[2]); /* a waiter leaves */
+    for (unsigned i = 0; i < 4; i++) {
+        if (i == 2)
+            continue;
+        assert_int_equal(session_state(c[i]->session), SESSION_IDLE);
+        assert_int_equal(budget_used(&large_of(1)->budget), 0); /* an overdraft takes no room */
+        client_expect(c[i], value, "+OK\r\n");
+        rig_run(&rig, 300000);
+    }
     client_free(c[0]);
     client_free(c[1]);
     client_free(c[3]);
@@ -188,6 +191,150 @@ static void test_what_never_fits_is_refused(void **state)
     rig_run(&rig, 10000);
     assert_int_equal(session_state(c->session), SESSION_IDLE);
     client_free(c);
+    end();
+}
+
+static void test_settings_only_raise_the_longest_request(void **state)
+{
+    static const char *const cases[][2] = {
+        {"CONFIG SET value-bytes-max 1mb", "-ERR a request of more than 16 MiB "},
+        {"CONFIG SET query-buffer-bytes 1gb", "-ERR a request of more than 32 MiB "},
+    };
+    start(42);
+    large_of(4)->machine_bytes = 64 << 20;
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        struct client *c = client_connect(&rig, 4);
+        client_expect(c, cases[i][0], "+OK\r\n");
+        send_text(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$40000000\r\n");
+        rig_run(&rig, 10000);
+        assert_true(reply_begins(buffer_slice(&c->out), cases[i][1]));
+        client_free(c);
+    }
+    end();
+}
+
+static bool has_said(const struct client *c, const char *text)
+{
+    return c->out.len > 0 && memmem(c->out.data, c->out.len, text, strlen(text)) != NULL;
+}
+
+static void trickle(struct client *c, unsigned seconds)
+{
+    for (unsigned n = 0; n < 2 * seconds && session_state(c->session) == SESSION_IDLE; n++) {
+        client_send(c, "v", 1);
+        rig_run(&rig, 500000);
+        assert_true(session_tick(c->session));
+    }
+}
+
+static void test_slow_sender_is_closed_only_in_the_way(void **state)
+{
+    static const char head[] = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$900000\r\n";
+    start(43);
+    large_of(4)->machine_bytes = 4 * LIMIT_BYTES;
+    struct client *slow = client_connect(&rig, 4), *next = client_connect(&rig, 4),
+                  *other = client_connect(&rig, 4);
+    send_text(slow, head);
+    rig_run(&rig, 10000);
+    trickle(slow, 20);
+    send_text(next, head);
+    trickle(slow, 4);
+    assert_int_equal(session_state(slow->session), SESSION_IDLE);
+    assert_int_equal(client_ask(other, "GET {t}long", REPLY_BYTES).len, REPLY_BYTES);
+    assert_true(session_tick(next->session));
+    assert_int_equal(large_of(4)->budget.long_wait_us, 0);
+    trickle(slow, 2);
+    rig_run(&rig, 10000);
+    assert_true(has_said(slow, "-ERR a large request arrived at less than 1 MiB/s"));
+    assert_true(session_tick(next->session));
+    client_ask(other, "STATUS", 1);
+    assert_true(has_said(other, "\ndelayed     a request had waited 5 s"));
+    client_free(slow);
+    rig_run(&rig, 10000);
+    assert_int_equal(session_state(next->session), SESSION_IDLE);
+    client_free(next);
+    client_free(other);
+    end();
+}
+
+static void test_timeout_counts_only_the_clients_silence(void **state)
+{
+    start(44);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "CONFIG SET timeout 2", "+OK\r\n");
+    fill(4);
+    send_text(c, "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$100000\r\n");
+    rig_run(&rig, 3000000);
+    assert_true(session_tick(c->session));
+    unfill(4);
+    rig_run(&rig, 1000000);
+    assert_true(session_tick(c->session));
+    trickle(c, 3);
+    rig_run(&rig, 2000000);
+    assert_false(session_tick(c->session));
+    client_free(c);
+    end();
+}
+
+static bool links_are_full;
+
+static struct env_backlog backlog(struct env *env, uint64_t node)
+{
+    return (struct env_backlog){.bytes = links_are_full && node == 4 ? LIMIT_BYTES : 0};
+}
+
+static void set_links_full(bool full)
+{
+    static struct env_ops ops;
+    links_are_full = full;
+    for (unsigned i = 1; i <= 3; i++) {
+        struct front *f = host_of(&rig, i)->front;
+        ops = *f->shard->env->ops;
+        ops.backlog = backlog;
+        f->shard->env->ops = &ops;
+        f->reach->answered_long = true;
+    }
+}
+
+static void set_leaders_full(bool full)
+{
+    for (unsigned i = 1; i <= 3; i++)
+        budget_add(&large_of(i)->budget, BUDGET_LOADED, (full ? 1 : -1) * (int64_t)LIMIT_BYTES);
+}
+
+static void check_wait(unsigned node, void (*set_full)(bool full), const char *error)
+{
+    struct client *endless = client_connect(&rig, node), *timed = client_connect(&rig, node),
+                  *plain = client_connect(&rig, node);
+    set_full(true);
+    send_text(endless, "XREAD BLOCK 0 STREAMS {t}news 0\r\n");
+    send_text(timed, "XREAD BLOCK 1000 STREAMS {t}news 0\r\n");
+    send_text(plain, "GET {t}long\r\nGET {t}long\r\n");
+    rig_run(&rig, 16000000);
+    assert_int_equal(endless->out.len, 0);
+    assert_true(has_said(timed, error));
+    assert_true(has_said(plain, error));
+    assert_false(has_said(plain, "others used"));
+    set_full(false);
+    rig_run(&rig, 500000);
+    assert_true(has_said(endless, "headline"));
+    client_free(endless);
+    client_free(timed);
+    client_free(plain);
+}
+
+static void test_wait_is_no_conflict(void **state)
+{
+    start(45);
+    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
+                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
+    rig_views(&rig);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "XADD {t}news 1-1 text headline", "$3\r\n1-1\r\n");
+    client_free(c);
+    for (unsigned node = 1; node <= 4; node++)
+        check_wait(node, set_leaders_full, "-TRYAGAIN the command waited for memory in partition ");
+    check_wait(4, set_links_full, "-TRYAGAIN the command waited for the link from partition ");
     end();
 }
 
@@ -288,7 +435,7 @@ static void test_paused_write_holds_only_itself(void **state)
     send_text(c, "\r\n");
     rig_run(&rig, 10000);
     assert_false(large_of(1)->overdraft.taken);
-    assert_in_range(budget_used(&large_of(1)->budget), 300000, 301000);
+    assert_in_range(budget_memory(&large_of(1)->budget), 300000, 301000);
     client_expect(other, "CLIENT UNPAUSE", "+OK\r\n");
     rig_run(&rig, 500000);
     assert_true(reply_begins(buffer_slice(&c->out), "+OK"));
@@ -336,6 +483,10 @@ int main(void)
         cmocka_unit_test(test_read_stays_before_write),
         cmocka_unit_test(test_long_requests_take_turns),
         cmocka_unit_test(test_what_never_fits_is_refused),
+        cmocka_unit_test(test_settings_only_raise_the_longest_request),
+        cmocka_unit_test(test_slow_sender_is_closed_only_in_the_way),
+        cmocka_unit_test(test_timeout_counts_only_the_clients_silence),
+        cmocka_unit_test(test_wait_is_no_conflict),
         cmocka_unit_test(test_others_results_refuse_nothing),
         cmocka_unit_test(test_older_askers_get_long_shares),
         cmocka_unit_test(test_dropped_read_counts_once),

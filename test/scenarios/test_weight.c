@@ -3,8 +3,9 @@
 #include "machine/machine_weight.h"
 #include "reach_rig.h"
 
-#define LAST     "899999" /* the last offset of a long value */
-#define TOO_MUCH "need more memory at once than the limit of 8 MiB"
+#define LAST            "899999" /* the last offset of a long value */
+#define TOO_MUCH        "need more memory at once than the limit of 8 MiB"
+#define TOO_MUCH_ACROSS "need more memory at once than the limit of 4 MiB"
 
 static struct client *client;
 
@@ -25,10 +26,17 @@ static void begin(uint64_t seed)
     for (unsigned i = 1; i <= 3; i++) {
         struct client *c = client_connect(&rig, i);
         client_expect(c, "CONFIG SET cluster-command-bytes-max 1mb", "+OK\r\n");
-        host_of(&rig, i)->on.node->large.machine_bytes = 64 << 20;
+        host_of(&rig, i)->on.node->large.machine_bytes = 32 << 20;
         client_free(c);
     }
     client = client_connect(&rig, leader_of(&rig, partition()));
+}
+
+/* Then the limit is 8 MiB across partitions. */
+static void double_memory(void)
+{
+    for (unsigned i = 1; i <= 3; i++)
+        host_of(&rig, i)->on.node->large.machine_bytes *= 2;
 }
 
 static void end(void)
@@ -132,7 +140,7 @@ static void test_heavy_requests_are_refused_whole(void **state)
     run("", "SETRANGE {t}", LAST " x", 12, "");
     for (size_t i = 0; i < ARRAY_SIZE(execs); i++) {
         run("MULTI\r\nINCR {t}n\r\n", execs[i][0], execs[i][1], 12, "EXEC\r\n");
-        if (!said(TOO_MUCH))
+        if (!said(strstr(execs[i][0], "{t}") != NULL ? TOO_MUCH : TOO_MUCH_ACROSS))
             fail_msg("%s: %.*s", execs[i][0], (int)client->out.len, client->out.data);
         client_expect(client, "EXISTS {t}n {t}new0 new0\r\nTTL {t}0\r\nSTRLEN {t}0",
                       ":0\r\n:-1\r\n:900000\r\n");
@@ -149,6 +157,7 @@ static void test_transaction_is_weighed_as_a_whole(void **state)
 {
     BUFFER_AUTO struct buffer fill = {0}, exec = {0};
     begin(7);
+    double_memory();
     buffer_append_str(&exec, "MULTI\r\n");
     for (unsigned n = 0, found = 0; found < PARTITIONS; n++) {
         char key[16];
@@ -187,8 +196,6 @@ static void test_rename_of_long_values_fits(void **state)
     char from[16], to[16], line[64];
     unsigned pairs = 0;
     begin(8);
-    for (unsigned i = 1; i <= 3; i++)
-        host_of(&rig, i)->on.node->large.machine_bytes = 32 << 20;
     for (unsigned a = 0; a < PARTITIONS; a++)
         for (unsigned b = 0; b < a; b++) {
             pairs += leader_of(&rig, a) == leader_of(&rig, b);
@@ -256,6 +263,7 @@ static void test_numbered_request_is_answered_again(void **state)
     run("MULTI\r\n", "SETRANGE {t}", LAST " x", 6, "REQ 2 EXEC\r\n");
     assert_true(said(TOO_MUCH));
 
+    double_memory();
     set_long_in((partition() + 1) % PARTITIONS, key); /* across partitions, a LOCK is refused */
     snprintf(head, sizeof(head), "MULTI\r\nEXPIRE %s 999\r\nGETRANGE {t}0 0 0\r\n", key);
     for (unsigned i = 0; i < 2; i++) {

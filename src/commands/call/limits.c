@@ -10,13 +10,13 @@
 
 uint64_t call_write_bytes_max(const struct node *node)
 {
-    uint64_t bytes = weight_bytes_max(node);
+    uint64_t bytes = weight_copied_bytes_max(node);
     return bytes < ATOMIC_BYTES_MAX ? bytes : ATOMIC_BYTES_MAX;
 }
 
 uint64_t call_bulk_write_bytes_max(const struct node *node)
 {
-    uint64_t bytes = weight_bytes_max(node) / 2;
+    uint64_t bytes = weight_copied_bytes_max(node) / 2;
     return bytes < ATOMIC_BYTES_MAX ? bytes : ATOMIC_BYTES_MAX;
 }
 

@@ -10,7 +10,7 @@
 /* Follows, in an error, a limit that the machine has lowered. */
 #define CALL_MEMORY_NOTE " (more memory for the machine or container raises that)"
 
-/* The same, or weight_bytes_max() if that is lower. */
+/* The same, or weight_copied_bytes_max() if that is lower. */
 uint64_t call_write_bytes_max(const struct node *node);
 /* The same for one command on collections, which also holds the trees that it reads and builds. */
 uint64_t call_bulk_write_bytes_max(const struct node *node);

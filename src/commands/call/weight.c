@@ -9,7 +9,8 @@
 #include "types/rdb_bytes.h"
 
 #define KEY_WEIGHT_BYTES 256 /* a transaction needs four times as much for each key */
-#define MEMORY_PART      8
+#define MEMORY_PART      4
+#define COPIED_PART      8
 #define COMMANDS_MIN     4 /* the weight of a GETSET, in values */
 #define FEW_KEYS         8
 #define RDB_STRING       0
@@ -209,13 +210,13 @@ void weight_free(struct weight *w)
 
 /* --- the limit --- */
 
-uint64_t weight_bytes_max(const struct node *node)
+static uint64_t limit_of(const struct node *node, unsigned memory_part)
 {
     uint64_t own = __atomic_load_n(&node->large.machine_bytes, __ATOMIC_RELAXED);
     uint64_t smallest = __atomic_load_n(&node->large.smallest_bytes, __ATOMIC_RELAXED);
     if (own == 0)
         return UINT64_MAX;
-    uint64_t part = smaller(own, smallest != 0 ? smallest : own) / MEMORY_PART >> 20 << 20;
+    uint64_t part = smaller(own, smallest != 0 ? smallest : own) / memory_part >> 20 << 20;
     const struct settings *s = __atomic_load_n(&node->settings, __ATOMIC_ACQUIRE);
     if (smallest == 0 && s->source[CONFIG_INDEX_value_bytes_max] != FROM_DEFAULT)
         part = larger(part, COMMANDS_MIN * (uint64_t)s->value_bytes_max);
@@ -224,20 +225,31 @@ uint64_t weight_bytes_max(const struct node *node)
     return larger(part, COMMANDS_MIN * large_command_bytes_max(node));
 }
 
-uint64_t weight_keys_max(const struct node *node)
+uint64_t weight_bytes_max(const struct node *node)
 {
-    return weight_bytes_max(node) / KEY_WEIGHT_BYTES;
+    return limit_of(node, MEMORY_PART);
 }
 
-void weight_refusal(const struct node *node, bool exec, char ret_text[REFUSAL_EXEC_BYTES])
+uint64_t weight_copied_bytes_max(const struct node *node)
+{
+    return limit_of(node, COPIED_PART);
+}
+
+uint64_t weight_keys_max(const struct node *node)
+{
+    return weight_copied_bytes_max(node) / KEY_WEIGHT_BYTES;
+}
+
+void weight_refusal(const struct node *node, uint64_t most, bool exec,
+                    char ret_text[REFUSAL_EXEC_BYTES])
 {
     bool member = __atomic_load_n(&node->large.smallest_bytes, __ATOMIC_RELAXED) != 0;
     snprintf(ret_text, REFUSAL_EXEC_BYTES,
              "%sthe values that it reads and writes need more memory at once than the limit of "
              "%" PRIu64 " MiB allows, so nothing was changed. Do less in one request, or raise the "
              "memory of %s machine or container",
-             exec ? REFUSAL_EXEC_TEXT : "ERR the request is too large: ",
-             weight_bytes_max(node) >> 20, member ? "the smallest member's" : "the node's");
+             exec ? REFUSAL_EXEC_TEXT : "ERR the request is too large: ", most >> 20,
+             member ? "the smallest member's" : "the node's");
 }
 
 /* --- on a standalone node --- */
@@ -274,7 +286,7 @@ bool weight_admits(struct call *c)
     if (!weight_alone_exceeds(&a))
         return c->status == 0;
     c->status = 0;
-    weight_refusal(c->node, false, text);
+    weight_refusal(c->node, weight_bytes_max(c->node), false, text);
     call_refuse(c, REFUSAL_WRITE_BYTES, "%s", text);
     return false;
 }

@@ -41,14 +41,18 @@ static inline uint64_t weight_bytes(const struct weight *w)
     return w->loaded_bytes + w->written_bytes + 2 * w->reply_bytes;
 }
 
-/* The most that one command or EXEC may weigh: an eighth of the smallest member's machine or
+/* The most that one command or EXEC may weigh: a quarter of the smallest member's machine or
  * control group, whatever maxmemory is. It has room for any command on one key of the longest value
  * that a cluster takes. UINT64_MAX: the memory is unknown, and nothing is weighed. */
 uint64_t weight_bytes_max(const struct node *node);
+/* The same with an eighth, for what is copied more often: a transaction across partitions, and the
+ * writes of a script. */
+uint64_t weight_copied_bytes_max(const struct node *node);
 /* The most keys that one request may name across partitions. */
 uint64_t weight_keys_max(const struct node *node);
-/* The error for a request beyond these. `exec`: as the reply to an EXEC. */
-void weight_refusal(const struct node *node, bool exec, char ret_text[REFUSAL_EXEC_BYTES]);
+/* The error for a request beyond the limit `most`. `exec`: as the reply to an EXEC. */
+void weight_refusal(const struct node *node, uint64_t most, bool exec,
+                    char ret_text[REFUSAL_EXEC_BYTES]);
 
 /* --- on a standalone node --- */
 

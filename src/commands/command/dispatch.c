@@ -709,6 +709,9 @@ static enum session_state run_commands(struct session *s)
             if (unlikely(f->top != NULL))
                 top_pick(s);
         }
+        if (unlikely(s->budget.active || s->resp.in.len > BUDGET_SMALL_BYTES_MIN) &&
+            session_budget_awaits_copies(s))
+            return SESSION_BLOCKED;
         while (s->batch_at < s->batch_len && budget > 0) {
             if (unlikely(output_exceeded(s, &look_bytes)))
                 return s->closing ? SESSION_CLOSING : SESSION_OUTPUT_FULL;

@@ -87,7 +87,9 @@ struct front {
     struct list_head delayed;        /* sessions that wait for their due_us */
     struct list_head paused;         /* sessions that wait for the end of CLIENT PAUSE */
     struct list_head budget_waiters; /* sessions that wait for the budget, oldest first */
-    uint64_t budget_moved_us;        /* when that queue began, or last let a session go on */
+    uint64_t budget_moved_us;        /* when that queue began, or its oldest session last went on */
+    uint64_t budget_least_bytes;     /* the least that a session in it wants */
+    uint64_t budget_dropped_bytes;   /* of the last reply that had no room; a guess if it is long */
     uint64_t budget_kept_bytes;   /* of the budget, which did not drain in the last wait for that */
     struct list_head doomed;      /* sessions to be closed at the turn's end */
     struct list_head forwarded;   /* parts from other shards that wait here until they may write */

@@ -36,7 +36,7 @@ struct gather { /* embedded in the transport's own state */
     size_t taken;            /* how many replies were passed to the session */
     struct reply home;
     uint64_t home_gate;    /* the turn whose commit the replies wait for; 0: none */
-    uint64_t wanted_bytes; /* if not 0, resume() waits for so much of the budget */
+    uint64_t wanted_bytes; /* if not 0, resume() waits for room for such a reply */
     bool full;             /* to be sent before the next command */
     bool paused;           /* the remaining replies wait until output has been sent */
 };

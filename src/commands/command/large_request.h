@@ -5,8 +5,7 @@
  * request is answered or blocks. A session that waits for the slot is not read, so its request
  * stays in the client and the sockets. The wait counts against no timeout.
  *
- * While others wait, the sender has to keep up 1 MiB/s over each five seconds. Otherwise it gets an
- * error and is closed. */
+ * While others wait, the sender has to keep up (slow_client.h). */
 #pragma once
 
 #include <stdint.h>
@@ -15,14 +14,10 @@
 
 struct large_request {
     enum { LARGE_NONE, LARGE_WAITS, LARGE_ARRIVES, LARGE_DELAYED, LARGE_RUNS } state;
-    uint64_t since_us;   /* it began to wait, or was last checked for progress */
-    uint64_t bytes;      /* received so far */
-    uint64_t slow_us;    /* how long others have waited since it had... */
-    uint64_t slow_bytes; /* ... this many */
+    uint64_t since_us; /* it began to wait */
+    uint64_t bytes;    /* received so far */
 };
 
 /* Call after the session's commands have run. Returns its new state. */
 enum session_state large_request_step(struct session *s, enum session_state state);
-/* Call at least once a second. */
-void large_request_tick(struct session *s, uint64_t now_us);
 void large_request_end(struct session *s);

@@ -354,13 +354,15 @@ bool session_tick(struct session *s)
         session_over_output(s);
         return false;
     }
-    large_request_tick(s, now_us);
     session_budget_tick(s, now_us);
+    if (!slow_client_tick(s, now_us))
+        return false;
     if (s->block != NULL) {
         blocking_tick(s);
         return true;
     }
-    bool idle = s->wait == WAIT_NONE && s->batch_at == s->batch_len && resp_idle(&s->resp);
+    bool idle =
+        s->wait == WAIT_NONE && s->batch_at == s->batch_len && s->large.state != LARGE_WAITS;
     if (!idle || reply_pending(&s->reply) > 0)
         return true;
     uint64_t idle_us = now_us - s->active_us;

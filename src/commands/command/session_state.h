@@ -9,6 +9,7 @@
 #include "command/session.h"
 #include "command/session_budget.h"
 #include "command/shown_places.h"
+#include "command/slow_client.h"
 #include "store/cold_keys.h"
 #include "wire/resp.h"
 
@@ -110,6 +111,7 @@ struct session {
     struct shard_hold hold;
     struct large_request large;
     struct session_budget budget;
+    struct slow_client slow;
     struct call_pending *pending;
     struct block *block; /* NULL unless the current command may block */
     bool running;        /* in session_run() */

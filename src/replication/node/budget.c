@@ -1,8 +1,13 @@
 #include "node/budget.h"
 
+#include "base/planted.h"
+
 #define MEMORY_PART     4
 #define TIGHT_PART      4
 #define REPLY_PART      8
+#define SMALL_PART      8 /* for all clients; with its copies that is half a budget */
+#define LAST_PART       8
+#define SHORT_PART      16 /* of what is free: so much is spare even in the last part */
 #define SHARE_PART      32 /* of what is free */
 #define SHARE_BYTES_MAX (16u << 20)
 
@@ -21,6 +26,15 @@ void budget_resize(struct budget *b, uint64_t memory_bytes)
 {
     __atomic_store_n(&b->limit_bytes, memory_bytes / MEMORY_PART, __ATOMIC_RELAXED);
     __atomic_store_n(&b->tight_bytes, memory_bytes / MEMORY_PART / TIGHT_PART, __ATOMIC_RELAXED);
+}
+
+void budget_fit_clients(struct budget *b, unsigned clients)
+{
+    uint64_t bytes = budget_limit(b) / SMALL_PART / (clients > 0 ? clients : 1);
+    bytes = bytes < BUDGET_SMALL_BYTES ? bytes : BUDGET_SMALL_BYTES;
+    bytes = bytes > BUDGET_SMALL_BYTES_MIN ? bytes : BUDGET_SMALL_BYTES_MIN;
+    if (bytes != b->small_bytes) /* every command reads this cache line */
+        b->small_bytes = bytes;
 }
 
 void budget_add(struct budget *b, enum budget_use use, int64_t bytes)
@@ -65,6 +79,26 @@ bool budget_is_promised(const struct budget *b)
 bool budget_fills_quarter(const struct budget *b, enum budget_use use)
 {
     return load(&b->bytes[use]) > load(&b->tight_bytes);
+}
+
+uint64_t budget_free(const struct budget *b, uint64_t taken)
+{
+    uint64_t used = made_bytes(b) + taken, limit = budget_limit(b);
+    return used < limit ? limit - used : 0;
+}
+
+uint64_t budget_spare(const struct budget *b, uint64_t taken)
+{
+    uint64_t left = budget_free(b, taken), last = budget_limit(b) / LAST_PART;
+    return left > last + left / SHORT_PART ? left - last : left / SHORT_PART;
+}
+
+uint64_t budget_room(const struct budget *b)
+{
+    if (PLANTED(budget_reply_fills) && !budget_is_full(b))
+        return budget_limit(b);
+    uint64_t half = budget_spare(b, 0) / 2, small = b->small_bytes;
+    return half > small ? half : small;
 }
 
 uint64_t budget_reply_bytes(const struct budget *b)

@@ -4,14 +4,17 @@
  * counter. The budget only counts. Its users check it before they allocate, and wait:
  *
  *   user                       waits while                         see
- *   a long request or reply    the budget is full                  command/session_budget.h
+ *   a long request or reply    it does not fit in what is free     command/session_budget.h
  *   a leader's long result     served results fill a quarter       route/serve/serve_room.c
  *   any command on keys        loaded rows fill a quarter          both
  *
  * Served results and loaded rows drain without any client, and one session may always overdraw.
  * Raft and unlocking never wait. So nothing deadlocks.
  *
- * Any thread may call these functions. All fields are relaxed atomics. */
+ * Memory that may wait for a client takes at most half of what is spare. So however many slow
+ * clients there are, a request that is much shorter than theirs finds room.
+ *
+ * Any thread may call these functions. All fields are atomics. */
 #pragma once
 
 #include <stdbool.h>
@@ -19,28 +22,33 @@
 
 #include "base/check.h"
 
-#define BUDGET_SMALL_BYTES (32u << 10)
-#define BUDGET_POLL_US     1000 /* a waiter looks again after this time */
+#define BUDGET_SMALL_BYTES     (32u << 10)
+#define BUDGET_SMALL_BYTES_MIN (2u << 10)
+#define BUDGET_LONG_WAIT_S     5    /* status reports a longer wait */
+#define BUDGET_POLL_US         1000 /* a waiter looks again after this time */
 
 enum budget_use {
     BUDGET_HELD,     /* requests, and replies on their way to clients */
     BUDGET_SERVED,   /* results of batches that have not left their leader */
     BUDGET_LOADED,   /* rows from disk that the cache has no room for, or has not judged yet */
     BUDGET_RESERVED, /* expected replies; they only delay new requests */
-    BUDGET_UNREAD,   /* replies that only client-output-memory limits; they delay nobody */
+    BUDGET_UNREAD,   /* overdrafts and stalled replies that wait for clients; they delay nobody */
     BUDGET_USES,
 };
 
 struct budget {
-    uint64_t sum_bytes;   /* of all uses */
-    uint64_t tight_bytes; /* up to this sum, nobody waits */
-    uint64_t small_bytes; /* BUDGET_SMALL_BYTES; lower in simulations */
+    uint64_t sum_bytes;           /* of all uses */
+    uint64_t tight_bytes;         /* up to this sum, nobody waits */
+    _Atomic uint64_t small_bytes; /* see budget_fit_clients(); lower in simulations */
     uint64_t limit_bytes;
     uint64_t bytes[BUDGET_USES];
+    uint64_t long_wait_us; /* when a session was last seen in a long wait; 0: never */
 };
 
 void budget_init(struct budget *b); /* without a limit */
 void budget_resize(struct budget *b, uint64_t memory_bytes);
+/* Sets small_bytes, so that what all clients hold uncounted stays a part of the budget. */
+void budget_fit_clients(struct budget *b, unsigned clients);
 void budget_add(struct budget *b, enum budget_use use, int64_t bytes);
 
 /* Counts `bytes` in place of *counted, which starts as 0. Its owner ends with bytes == 0. */
@@ -67,6 +75,11 @@ bool budget_fills_quarter(const struct budget *b, enum budget_use use);
 uint64_t budget_limit(const struct budget *b);
 uint64_t budget_used(const struct budget *b);   /* held, served and loaded */
 uint64_t budget_memory(const struct budget *b); /* held, served and unread: the cache yields it */
+/* What is neither held nor served, less `taken` bytes. */
+uint64_t budget_free(const struct budget *b, uint64_t taken);
+/* The part of that for uploads and replies. Long ones leave the budget's last eighth. */
+uint64_t budget_spare(const struct budget *b, uint64_t taken);
+uint64_t budget_room(const struct budget *b); /* the longest reply that may be made now */
 /* Near the ceiling (node/large.h), a longer reply needs the overdraft. */
 uint64_t budget_reply_bytes(const struct budget *b);
 /* The results with which a batch goes back to its sender: less as the budget fills. */

@@ -71,6 +71,33 @@ static void apply(struct server *server, const struct settings *s)
                              server->shared.node->large.machine_bytes / LONG_ROWS_PART);
 }
 
+/* `copies`: how many times that amount the machine needs, with what else the node holds. */
+static void warn_of_limit(const struct server *server, unsigned setting, int64_t bytes,
+                          unsigned copies)
+{
+    uint64_t most = server->shared.node->large.machine_bytes / copies;
+    if (server->settings->source[setting] != FROM_DEFAULT && (uint64_t)bytes > most)
+        log_event(LOG_WARNING, "limit_above_memory",
+                  "setting=%s value=%" PRId64 " fits=%" PRIu64
+                  " text=this node's memory can't hold so much: lower the setting, or raise the "
+                  "memory of its machine or container",
+                  config_name(setting), bytes, most);
+}
+
+static void warn_of_limits(const struct server *server)
+{
+#define WARN(field, copies) \
+    warn_of_limit(server, CONFIG_INDEX_##field, server->settings->field, copies)
+    WARN(query_buffer_bytes, 2);
+    WARN(proto_max_bulk_len, 2);
+    WARN(client_output_memory, 2);
+    WARN(script_memory_max, 2);
+    WARN(multi_bytes_max, 4);
+    WARN(value_bytes_max, 8);
+    WARN(cluster_command_bytes_max, 16);
+#undef WARN
+}
+
 void server_memory_start(struct server *server)
 {
     struct settings *s = server->settings;
@@ -87,6 +114,7 @@ void server_memory_start(struct server *server)
                   "block-cache-memory",
                   s->maxmemory, server->sizes.maxmemory_needed, server->sizes.shards);
     apply(server, s);
+    warn_of_limits(server);
 }
 
 void server_memory_tick(const struct server *server)

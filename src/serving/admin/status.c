@@ -127,6 +127,21 @@ static void append_health(struct call *c, struct buffer *out, const struct figur
     cluster_health_done(&h);
 }
 
+static void append_long_wait(struct call *c, struct buffer *out)
+{
+    const uint64_t shown_s = 600;
+    uint64_t seen_us = metrics_read(&c->node->large.budget.long_wait_us),
+             now_us = front_now_us(c->front);
+    uint64_t ago_s = now_us > seen_us ? (now_us - seen_us) / 1000000 : 0;
+    if (seen_us != 0 && ago_s < shown_s)
+        buffer_printf(
+            out,
+            "delayed     a request had waited %d s or more for this node's memory, %llu s ago\n"
+            "            look for slow clients with long requests or replies, or give the node "
+            "more memory\n",
+            BUDGET_LONG_WAIT_S, (ull)ago_s);
+}
+
 static void append_refused(struct call *c, struct buffer *out)
 {
     struct cluster_facts f = cluster_look_facts(c);
@@ -260,6 +275,7 @@ void cmd_status(struct call *c)
     buffer_append_str(out, "\n\nhealth      ");
     append_health(c, out, &f);
     append_refused(c, out);
+    append_long_wait(c, out);
     append_builds(c, out);
     buffer_append_str(out, "keys        ");
     if (node_loading(c->node))

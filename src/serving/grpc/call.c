@@ -260,7 +260,9 @@ void grpc_call_receive(struct grpc_call *call, struct slice bytes)
         discard_oversized(call);
         return;
     }
-    if (call->in.len + bytes.len > call->large && !grpc_client_fits(call->client, bytes.len)) {
+    size_t len = call->in.len + bytes.len;
+    if (len > call->large && !(len <= SMALL_BYTES_MAX ? grpc_client_fits_short : grpc_client_fits)(
+                                 call->client, bytes.len)) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
         return;
     }
@@ -498,7 +500,7 @@ static void admit(struct grpc_call *call, const struct grpc_headers *headers)
         grpc_call_finish(call, GRPC_UNIMPLEMENTED, grpc_method_instead(headers->path));
     else if (call->port->draining)
         grpc_call_finish(call, GRPC_UNAVAILABLE, STOPPED_TEXT);
-    else if (!grpc_client_fits(call->client, 0))
+    else if (!grpc_client_fits_short(call->client, 0))
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, TOO_MANY_TEXT);
     else if (!call->method->is_public)
         grpc_login_call(call, headers->token, headers->authorization);

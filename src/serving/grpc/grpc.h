@@ -11,9 +11,9 @@
  * not call back into the port.
  *
  * Limits. Requests and watchers may use GRPC_CLIENT_BYTES_MAX per client and SHARE_ETCD_REQUESTS in
- * total; more is refused. Each client may always use GRPC_CLIENT_BYTES_MIN, and gets no more until
- * one of its calls is authenticated. Large requests wait for their window instead. Unsent responses
- * count towards client-output-memory. */
+ * total, and short requests an eighth more; more is refused. Each client may always use
+ * GRPC_CLIENT_BYTES_MIN, and gets no more until one of its calls is authenticated. Large requests
+ * wait for their window instead. Unsent responses count towards client-output-memory. */
 #pragma once
 
 #include "base/buffer.h"

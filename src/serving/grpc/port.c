@@ -16,16 +16,28 @@
 #include "node/shares.h"
 
 #define CLIENT_OUTPUT_BYTES_MAX (64u << 20) /* beyond it the client's reads and watchers wait */
+#define SHORT_PART              8           /* of SHARE_ETCD_REQUESTS, on top of it */
 #define UNREAD_S                2           /* output stuck for this long counts as unread */
 
 /* --- memory --- */
 
-bool grpc_client_fits(const struct grpc_client *client, uint64_t bytes)
+static bool fits(const struct grpc_client *client, uint64_t bytes, bool is_short)
 {
     uint64_t own = client->bytes + bytes;
     uint64_t all_max = shares_limit(client->port->front->node, SHARE_ETCD_REQUESTS);
+    all_max += is_short ? all_max / SHORT_PART : 0;
     return own <= GRPC_CLIENT_BYTES_MIN || (client->admitted && own <= GRPC_CLIENT_BYTES_MAX &&
                                             client->port->bytes + bytes <= all_max);
+}
+
+bool grpc_client_fits(const struct grpc_client *client, uint64_t bytes)
+{
+    return fits(client, bytes, false);
+}
+
+bool grpc_client_fits_short(const struct grpc_client *client, uint64_t bytes)
+{
+    return fits(client, bytes, true);
 }
 
 void grpc_client_count(struct grpc_client *client, int64_t bytes)

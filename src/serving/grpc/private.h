@@ -146,6 +146,8 @@ static inline bool grpc_call_is_lasting(const struct grpc_call *call)
 /* Memory accounting for requests and watchers. Returns false if `bytes` more would exceed a
  * limit. */
 bool grpc_client_fits(const struct grpc_client *client, uint64_t bytes);
+/* The same for a short request, which also fits when long ones have used up the total. */
+bool grpc_client_fits_short(const struct grpc_client *client, uint64_t bytes);
 void grpc_client_count(struct grpc_client *client, int64_t bytes);
 void grpc_client_count_output(struct grpc_client *client, int64_t out, int64_t body);
 bool grpc_port_has_room(const struct grpc_port *port);       /* below client-output-memory */

@@ -57,6 +57,7 @@ struct watch_stream {
     struct watcher *creating; /* waits for watch_ask_revision(); NULL for a progress request */
     int64_t progress;         /* the revision that a progress request waits for; 0: none */
     uint64_t born_tick;
+    bool is_long; /* its next response is, and waits for client-output-memory */
     bool silent,
         awaited; /* watch_await() made it, so it sends nothing; its call is still suspended */
 
@@ -282,19 +283,30 @@ static void take_page(struct watch_stream *s, const struct resp_reply *items)
     }
 }
 
+/* While other clients fill client-output-memory, one that has read its output still gets short
+ * responses. */
+static bool has_room_for(const struct watch_stream *s, size_t bytes)
+{
+    const struct grpc_client *client = s->call->client;
+    uint64_t small = client->port->front->node->large.budget.small_bytes;
+    return grpc_client_has_room(client) || (bytes <= small && client->output_bytes <= small);
+}
+
 static void on_read(struct pool_asker *asker, struct resp_reply *reply)
 {
     struct watch_stream *s = container_of(asker, struct watch_stream, read);
     struct watcher *w = s->reader;
     const struct resp_reply *items = reply->items;
-    bool has_room = grpc_client_has_room(s->call->client);
     /* A local replica may not have the revision yet. */
     bool failed = reply->type == RESP_REPLY_ERROR ||
                   items[TAIL_NEWEST].integer < (s->unfinished != 0 ? s->unfinished : w->next);
-    if (failed || (!has_room && s->unfinished == 0)) {
+    s->is_long = !failed && !has_room_for(s, items[TAIL_POSITION].integer > 0
+                                                 ? RESPONSE_BYTES
+                                                 : s->call->body.len + items[TAIL_EVENTS].len);
+    if (failed || (s->is_long && s->unfinished == 0)) {
         stop_reading(s);
         stream_move(s, &s->all->waiting);
-    } else if (!has_room) { /* the revision is too long for the memory that is left */
+    } else if (s->is_long) { /* the revision is too long for the memory that is left */
         cancel_compacted(w, items[TAIL_NEWEST].integer, s->unfinished + 1);
     } else if (w->next >= items[TAIL_COMPACTED].integer) {
         take_page(s, items);
@@ -313,14 +325,18 @@ static void serve_from_ring(struct watches *all, struct watcher *w)
     size_t count, i = 0;
     const struct tail_event *ring = tail_from(&all->tail, w->next, &count);
     int64_t end = w->range->last + 1;
+    size_t enough = grpc_client_has_room(w->stream->call->client) ? RESPONSE_BYTES : 1;
     buffer_clear(&all->events);
     for (; i < count && ring[i].event.revision < end; i++) {
         if (ranges_has(w->range, ring[i].event.key))
             add_event(w, &ring[i].event, &all->events);
-        if (all->events.len >= RESPONSE_BYTES)
+        if (all->events.len >= enough)
             end = ring[i].event.revision + 1;
     }
-    reply_events(w, buffer_slice(&all->events), end > w->range->last ? newest_known(all) : end - 1);
+    w->stream->is_long = !has_room_for(w->stream, all->events.len);
+    if (!w->stream->is_long)
+        reply_events(w, buffer_slice(&all->events),
+                     end > w->range->last ? newest_known(all) : end - 1);
 }
 
 static void serve_watcher(struct watches *all, struct watcher *w)
@@ -359,7 +375,7 @@ static bool may_tell_progress(const struct watch_stream *s)
 
 static bool has_room(const struct watch_stream *s)
 {
-    return grpc_call_has_room(s->call) && grpc_client_has_room(s->call->client);
+    return grpc_call_has_room(s->call) && has_room_for(s, s->is_long ? RESPONSE_BYTES : 0);
 }
 
 /* Returns false if the turn's time budget is used up. */

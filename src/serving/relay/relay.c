@@ -224,16 +224,20 @@ static uint64_t expected_bytes(const struct call *c)
     return likely(bytes != 0) ? bytes : UNSEEN_BYTES;
 }
 
-/* Whether the session was parked for the budget. A read that is probably short goes ahead, as its
- * result can be dropped (route_may_pause()). */
+/* Whether the session was parked for the budget. A read goes ahead, as its result can be dropped
+ * (route_may_pause()). A write behind it prevents that, and so needs room for both. */
 static bool awaits_budget(struct session *s, const struct call *c)
 {
     uint32_t flags = c->command->flags;
     bool has_data = s->multi != NULL
                         ? c->command->does == DO_exec
                         : is_data(c) || (flags & CMD_SCRIPT) || c->command->does == DO_req;
-    bool may_try = (flags & (CMD_READONLY | CMD_SCRIPT)) == CMD_READONLY && s->budget.was_short;
-    return has_data && !may_try && session_budget_delays(s, expected_bytes(c));
+    if (!has_data || (flags & (CMD_READONLY | CMD_SCRIPT)) == CMD_READONLY)
+        return false;
+    uint64_t before = s->gather != NULL ? relay_get(s)->expected_bytes : 0;
+    if (c->front->stats[c->command->id].reply_bytes == 0)
+        return session_budget_delays(s, before + UNSEEN_BYTES);
+    return session_budget_delays_reply(s, before + expected_bytes(c));
 }
 
 enum verdict relay_gathered(struct relay *y, const struct call *c)
@@ -312,13 +316,12 @@ static bool read_here(struct session *s, struct call *c)
     struct reach *r = f->reach;
     uint16_t partition = c->keys[0].key.partition;
     struct groups *gs = f->node->groups[f->shard->id];
-    const struct budget *budget = &f->node->large.budget;
+    bool tight = budget_is_tight(&f->node->large.budget);
     if ((c->command->flags & CMD_WRITE) || node_shard_index(f->node, partition) != f->shard->id ||
         c->keys[0].key.keyspace != r->spaces.incarnation[c->db] || gs == NULL ||
         unlikely(s->versions_absent > 0) || /* the answer is looked at */
         (unlikely(c->command->flags & CMD_NODES) && eval_read_waits(f)) ||
-        (unlikely(budget_is_tight(budget)) && /* a route's result can wait */
-         (!session_budget_admits(s) || session_budget_awaits_cache(c, false))) ||
+        (unlikely(tight) && session_budget_awaits_cache(c, false)) ||
         (s->gather != NULL && route_touches(relay_get(s)->route, partition)))
         return false;
     struct group *g = groups_find(gs, partition);
@@ -336,7 +339,10 @@ static bool read_here(struct session *s, struct call *c)
     struct reply_mark mark = reply_mark(c->reply);
     c->place = &place;
     c->now_ms = group_now_ms(g);
-    dispatch_call(c);
+    if (likely(!tight))
+        dispatch_call(c);
+    else if (session_budget_call(c, session_budget_admits(s), session_budget_overdraws(s)) != 0)
+        c->status = ST_LIMIT; /* a route's result can wait */
     c->place = NULL;
     if (unlikely(place.spent_ns != 0))
         eval_count_read_ns(f, place.spent_ns);
@@ -494,7 +500,7 @@ enum verdict relay_txn(struct session *s, struct call *c)
     }
     if (unlikely((uint64_t)c->key_count > weight_keys_max(c->node))) {
         char text[REFUSAL_EXEC_BYTES];
-        weight_refusal(c->node, false, text);
+        weight_refusal(c->node, weight_copied_bytes_max(c->node), false, text);
         reply_error(c, "%s", text);
         return VERDICT_DONE;
     }

@@ -101,8 +101,7 @@ bool relay_reply(struct gather *g, const struct gather_command *command);
 static inline void relay_replied(struct session *s, const struct command *command, uint64_t bytes)
 {
     command_stats_replied(&s->front->stats[command->id], bytes);
-    s->budget.was_short = bytes <= s->front->node->large.budget.small_bytes;
-    if (unlikely(!s->budget.was_short))
+    if (unlikely(bytes > s->front->node->large.budget.small_bytes))
         session_budget_count(s);
 }
 /* Records the latency of `count` gathered commands, whose replies have come. */

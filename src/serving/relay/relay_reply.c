@@ -266,7 +266,9 @@ bool relay_reply(struct gather *g, const struct gather_command *command)
     }
     if (unlikely(y->paused) && !route_has_ended(y->route, answer->item, answer->items)) {
         uint64_t dropped = route_release(y->route, answer->item);
-        g->wanted_bytes = dropped > stats->reply_bytes ? dropped : stats->reply_bytes + 1;
+        uint64_t room = budget_room(&f->node->large.budget); /* a guess waits for no more */
+        uint64_t guess = stats->reply_bytes < room ? stats->reply_bytes + 1 : room;
+        g->wanted_bytes = dropped != 0 ? dropped : guess;
         y->needed = answer->item + answer->items;
         return false;
     }

@@ -1,5 +1,6 @@
 /* Sends what a relay has gathered. Requests take another route if their transaction gave way to a
  * lane, or if their keyspace has spread meanwhile. */
+#include "command/blocking/blocking.h"
 #include "command/token.h"
 #include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
@@ -54,6 +55,8 @@ static bool go(struct relay *y, struct route *r)
 {
     if (likely(r == y->route))
         route_may_pause(r, y->gather.session->budget.overdraws);
+    if (unlikely(y->gather.session->block != NULL) && blocking_is_endless(y->gather.session))
+        route_patient(r);
     return route_go(r, on_done, y);
 }
 

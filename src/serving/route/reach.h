@@ -61,6 +61,7 @@ struct reach_peer { /* another node */
     uint64_t survey_mute_us;   /* when it timed out, or was last asked since */
 
     struct reach_window *windows[NODE_SHARDS_MAX]; /* of its shards' rpcs */
+    uint64_t long_answer_us;                       /* when its last long answer came; 0: never */
 };
 
 struct reach_part {            /* of a partition that is led here, as to transactions */

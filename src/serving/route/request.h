@@ -43,6 +43,10 @@ enum serve_outcome {
     SERVE_UNCERTAIN, /* a write may or may not be applied; a read was not served */
 };
 
+/* What a request was waiting for when its time ended. It is the one byte of a SERVE_BUSY's result,
+ * which builds up to 0.5.0 neither send nor read. */
+enum serve_lack { SERVE_LACKS_NOTHING, SERVE_LACKS_MEMORY, SERVE_LACKS_LINK };
+
 struct route_request {
     struct slice command;  /* encoded as in machine/machine.h; valid until the answer */
     uint64_t index;        /* LOCAL: the log index that the replica must have applied */

@@ -264,7 +264,7 @@ void route_item_error(const struct route *r, unsigned item, struct reply *reply)
     if (i->request.outcome == ROUTE_REFUSED)
         reply_raw(reply, result.data, result.len);
     else if (i->request.outcome == ROUTE_UNREACHED && i->waited)
-        route_error_waited(r->reach, i->request.partition, reply);
+        route_error_waited(r->reach, i->request.partition, i->lacked, reply);
     else
         route_error(r->reach, i->request.partition, i->request.outcome, reply);
 }

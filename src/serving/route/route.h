@@ -77,6 +77,8 @@ bool route_go(struct route *r, void (*done)(void *owner), void *owner);
 /* Lets the route be over before all items have ended: when results have come that should be handed
  * over first, or when the node's budget had no room for a read's result. `overdraws`: it has. */
 void route_may_pause(struct route *r, bool overdraws);
+/* An answer that queues behind long ones on its link is awaited beyond the timeout. */
+void route_patient(struct route *r);
 bool route_is_paused(const struct route *r);
 bool route_has_ended(const struct route *r, unsigned item, unsigned count);
 /* Frees the results of a paused route's first items. Returns the size of those that it dropped. */

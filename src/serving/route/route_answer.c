@@ -6,6 +6,7 @@
 #include "call/weight.h"
 #include "command/blocking/blocking_numbers.h"
 #include "command/front_state.h"
+#include "node/timing.h"
 #include "route/excuse.h"
 #include "route/push_order.h"
 #include "route/reach.h"
@@ -41,7 +42,8 @@ static void item_unknown(struct route *r, struct route_item *i, uint64_t wait_us
 static __attribute__((noinline)) void refuse_heavy(struct route *r, struct route_item *i)
 {
     char text[REFUSAL_EXEC_BYTES], reply[REFUSAL_EXEC_BYTES + 3];
-    weight_refusal(r->reach->front->node, false, text);
+    const struct node *node = r->reach->front->node;
+    weight_refusal(node, weight_copied_bytes_max(node), false, text);
     snprintf(reply, sizeof(reply), "-%s\r\n", text);
     route_item_refuse(r, i, reply);
 }
@@ -144,6 +146,8 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
         return;
     case SERVE_BUSY:
         i->waited |= leader == asked; /* sticky: the last attempt may arrive after its deadline */
+        if (leader == asked)
+            i->lacked = result.len == 1 ? result.data[0] : SERVE_LACKS_NOTHING;
         item_again(r, i, RETRY_US);
         return;
     case SERVE_REFUSED:
@@ -162,6 +166,15 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
     }
 }
 
+/* Whether the item's answer is late because long ones are still arriving ahead of it. */
+static bool is_behind_long_answers(struct route *r, const struct route_item *i, uint64_t now_us)
+{
+    if (i->state != ITEM_SENT || i->part->rpc == NULL || rpc_broken(i->part->rpc))
+        return false;
+    uint64_t came_us = reach_peer(r->reach, i->part->node)->long_answer_us;
+    return came_us != 0 && now_us < came_us + timing_wait_us(r->reach->front->node, REACH_HEARD_US);
+}
+
 /* Handles an item whose target is unresponsive. A read is retried elsewhere. A write becomes
  * uncertain if another node leads by now, or if its link broke.
  *
@@ -178,6 +191,8 @@ static void item_overdue(struct route *r, struct route_item *i)
     bool other = !part->pass && route_other_leads(r->reach, i->request.partition, part->node);
     if (!broken && !other && !route_is_quorum(r->reach, i->request.partition) &&
         excuse_silence(r->reach, part->node))
+        return;
+    if (r->patient && !other && is_behind_long_answers(r, i, front_now_us(r->reach->front)))
         return;
     if (!i->request.write || r->repeats || r->impatient || broken || other) {
         item_unknown(r, i, 0);
@@ -228,6 +243,12 @@ static void give_up(struct route *r, uint64_t now_us)
         struct route_item *i = route_item_of(r, n);
         if (i->deferred || word_comes(r, i, now_us) || is_excused(r, i))
             continue;
+        if (is_behind_long_answers(r, i, now_us)) {
+            if (r->patient && now_us < r->due_us + ROUTE_QUEUE_US)
+                continue;
+            i->waited = true;
+            i->lacked = SERVE_LACKS_LINK;
+        }
         if (i->state == ITEM_SENT && i->request.write)
             route_item_end(r, i, ROUTE_UNCERTAIN);
         else if (i->state != ITEM_ENDED)

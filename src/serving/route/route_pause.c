@@ -22,6 +22,11 @@ void route_may_pause(struct route *r, bool overdraws)
     r->overdraws = overdraws;
 }
 
+void route_patient(struct route *r)
+{
+    r->patient = true;
+}
+
 static void defer(struct route *r, struct route_item *i)
 {
     i->state = ITEM_WAITS;
@@ -52,8 +57,8 @@ bool route_defers(struct route *r, struct route_part *part, struct route_item *i
     if (outcome != SERVE_DONE || !r->may_pause || i->request.write)
         return false;
     /* Once a result is dropped, later reads must not pass it. */
-    bool lacks_room = part->drops || (r->results.len + bytes > small_bytes && !r->overdraws &&
-                                      budget_is_full(budget_of(r)));
+    bool lacks_room =
+        part->drops || (r->results.len + bytes > budget_room(budget_of(r)) && !r->overdraws);
     if (!lacks_room || precedes_write(r, i))
         return false;
     part->drops = true;

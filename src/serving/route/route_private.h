@@ -44,6 +44,7 @@ struct route_item {
     bool recalls;      /* the former home is asked about it first (recall.h) */
     bool deferred;     /* it waits for route_resume(), and does not time out */
     bool ended_before; /* it ended before the route was sent, so it overtook no item */
+    uint8_t lacked;    /* enum serve_lack: why it `waited` */
     uint8_t state;
 };
 
@@ -88,6 +89,7 @@ struct route {
     bool over;                       /* it has ended or paused, and the owner was notified */
     bool repeats;                    /* its writes may be applied twice */
     bool impatient;                  /* see route_impatient() */
+    bool patient;                    /* see route_patient() */
     bool named;                      /* some items name the node that they are for */
     bool queues;                     /* its items wait in a lane at the leader */
     bool sleeps;                     /* see route_sleeps() */

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "command/blocking/blocking.h"
 #include "command/front_state.h"
 #include "command/session_state.h"
 #include "group/groups.h"
@@ -247,14 +248,29 @@ static void name_partition(const struct cluster_view *view, uint16_t partition,
     snprintf(text + len, (size_t)(OWNERS_TEXT - len), ")");
 }
 
-void route_error_waited(const struct reach *reach, uint16_t partition, struct reply *reply)
+void route_error_waited(const struct reach *reach, uint16_t partition, enum serve_lack lacked,
+                        struct reply *reply)
 {
     char where[OWNERS_TEXT], text[OWNERS_TEXT + 256];
     name_partition(reach->view, partition, where);
-    snprintf(text, sizeof(text),
-             "TRYAGAIN others used the keys in %s for all of cluster-timeout: the command was not "
-             "begun, and may be sent again",
-             where);
+    if (lacked == SERVE_LACKS_MEMORY)
+        snprintf(text, sizeof(text),
+                 BLOCKING_NO_ROOM_TEXT
+                 "memory in %s for all of cluster-timeout: it had no effect. Send it again, or "
+                 "raise the nodes' memory or cluster-timeout",
+                 where);
+    else if (lacked == SERVE_LACKS_LINK)
+        snprintf(text, sizeof(text),
+                 BLOCKING_NO_ROOM_TEXT
+                 "the link from %s, which long replies filled for all of cluster-timeout: it had "
+                 "no effect. Send it again, or raise cluster-timeout",
+                 where);
+    else
+        snprintf(
+            text, sizeof(text),
+            "TRYAGAIN others used the keys in %s for all of cluster-timeout: the command was not "
+            "begun, and may be sent again",
+            where);
     reply_write_error(reply, slice_str(text));
 }
 

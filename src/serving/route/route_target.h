@@ -23,6 +23,7 @@ bool route_lost(const struct reach *reach, uint16_t partition);
 /* Whether the place belongs to a quorum keyspace, and so has no leader. */
 bool route_is_quorum(const struct reach *reach, uint16_t partition);
 /* Appends the error for a request that timed out behind other clients' commands. */
-void route_error_waited(const struct reach *reach, uint16_t partition, struct reply *reply);
+void route_error_waited(const struct reach *reach, uint16_t partition, enum serve_lack lacked,
+                        struct reply *reply);
 void route_error(const struct reach *reach, uint16_t partition, enum route_outcome outcome,
                  struct reply *reply);

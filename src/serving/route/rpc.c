@@ -189,6 +189,8 @@ static void on_answer(struct front *f, uint64_t from, const struct message_answe
     struct rpc *x = map64_get(r->rpcs, m->id);
     reach_peer(r, from)->silent_since_us = front_now_us(f);
     reach_peer(r, from)->mute = false;
+    if (unlikely(m->body.len > BUDGET_SMALL_BYTES))
+        reach_peer(r, from)->long_answer_us = front_now_us(f);
     reach_confirm_answered(r, from, m->id);
     if (unlikely(r->lease.begin_us != 0))
         libraries_lease_answered(r, from, m->id);

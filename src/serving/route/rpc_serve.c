@@ -168,7 +168,8 @@ static void answer_items(struct incoming *in)
     for (unsigned i = 0; i < in->count; i++) {
         const struct route_request *q = &in->order[i]->request;
         struct slice result = {0};
-        if (q->outcome == SERVE_DONE || q->outcome == SERVE_REFUSED)
+        bool says_why = in->order[i]->lacks != SERVE_LACKS_NOTHING && q->result_len == 1;
+        if (q->outcome == SERVE_DONE || q->outcome == SERVE_REFUSED || says_why)
             result = slice_make(in->order[i]->batch->results.data + q->result_at, q->result_len);
         answer_add(body, q->outcome, q->leader, result);
     }

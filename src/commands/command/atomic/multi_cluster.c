@@ -134,7 +134,7 @@ enum multi_place multi_place(struct session *s, struct call *c, const struct mac
                       "cluster-command-bytes-max");
     if (!one && keys > weight_keys_max(c->node)) {
         char text[REFUSAL_EXEC_BYTES];
-        weight_refusal(c->node, true, text);
+        weight_refusal(c->node, weight_copied_bytes_max(c->node), true, text);
         return refuse(s, c, "%s", text);
     }
     if (m->scripts && keys == 0)

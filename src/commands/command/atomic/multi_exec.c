@@ -222,7 +222,7 @@ static bool is_light(struct call *c, struct multi *m)
     weight_free(&a.weight);
     if (weight_alone_exceeds(&a)) {
         char text[REFUSAL_EXEC_BYTES];
-        weight_refusal(c->node, true, text);
+        weight_refusal(c->node, weight_bytes_max(c->node), true, text);
         c->status = 0;
         abort_with(c, text);
         return false;

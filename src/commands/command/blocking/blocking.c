@@ -307,6 +307,17 @@ static bool settle_number(struct block *b, struct slice reply)
     return b->unnumbered;
 }
 
+bool blocking_is_endless(const struct session *s)
+{
+    return s->block->until_us == UINT64_MAX;
+}
+
+static bool lacked_room(struct slice reply)
+{
+    return reply_begins(reply, "-" BLOCKING_NO_ROOM_TEXT) ||
+           reply_begins(reply, "-" BLOCKING_NO_TXN_ROOM_TEXT);
+}
+
 void blocking_replied(struct session *s, struct reply_mark mark)
 {
     struct block *b = s->block;
@@ -316,10 +327,12 @@ void blocking_replied(struct session *s, struct reply_mark mark)
     reply_copy_since(&s->reply, mark, REPLY_HEAD_BYTES + marks * (STREAM_ID_TEXT_MAX + 1), &head);
     struct slice reply = buffer_slice(&head);
     timing_end(s->front); /* the timing state points to the try's arguments */
-    bool again = settle_number(b, reply), lost = blocking_number_lost(reply);
+    bool waited = blocking_is_endless(s) && lacked_room(reply);
+    bool again = settle_number(b, reply) || waited, lost = blocking_number_lost(reply);
     bool empty = found_nothing(b, reply) || (PLANTED(blocking_nil_hides_pop) && has_to_end(b));
     if (again || lost || empty || s->reply.muted)
         reply_truncate(&s->reply, mark);
+    b->tried |= waited; /* so a client that has left is noticed */
     if (again)
         return;
     if (lost)

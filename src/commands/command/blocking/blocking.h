@@ -66,6 +66,11 @@ void blocking_free(struct session *s); /* when the command is refused, or the cl
 /* CLIENT UNBLOCK. The session's shard must be held. Returns false if the session is not blocked. */
 bool blocking_unblock(struct session *s, enum blocking_end end);
 bool blocking_is_blocked(const struct session *s);
+/* Whether its command has no timeout. Such a command repeats a try whose error begins with one of
+ * these texts, as that has only waited for memory or a link. */
+bool blocking_is_endless(const struct session *s);
+#define BLOCKING_NO_ROOM_TEXT     "TRYAGAIN the command waited for "
+#define BLOCKING_NO_TXN_ROOM_TEXT "TRYAGAIN other transactions held this node's memory "
 void blocking_tick(struct session *s); /* each second */
 void blocking_turn_end(struct front *f);
 void blocking_drain(struct front *f);

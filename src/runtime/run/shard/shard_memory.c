@@ -138,8 +138,9 @@ void shard_memory_check(struct shard_thread *t)
     CHECK(shared->count > 0);
     bool given = t->front->settings->cache_memory != 0;
     engine_cache_yield(t->shard->engine, given ? 0 : bytes / shared->count);
-    /* While the cache yields nothing, requests get only half of their budget. */
     struct budget *budget = &shared->node->large.budget;
+    budget_fit_clients(budget, atomic_load(&shared->clients));
+    /* While the cache yields nothing, requests get only half of their budget. */
     bool recalled = !given && engine_cache_is_recalled(t->shard->engine);
     budget_count(budget, BUDGET_RESERVED, &m->recalled_bytes,
                  recalled ? budget_limit(budget) / 2 / shared->count : 0);

@@ -333,7 +333,7 @@ static bool stops_heavy(struct run *run, uint64_t written_before, size_t reply_b
         return false;
     if (goes_on(run) && !run->request->scripts)
         run->rows.missed = false;
-    weight_refusal(b->front->node, true, b->refusal);
+    weight_refusal(b->front->node, weight_bytes_max(b->front->node), true, b->refusal);
     stop(run, LANE_REFUSED);
     return true;
 }

@@ -126,6 +126,7 @@ struct route *reroute(struct route *old, const uint64_t *token)
         struct route_item i = {.request = was->request,
                                .at = r->bytes.len,
                                .waited = was->waited,
+                               .lacked = was->lacked,
                                .unsure = was->unsure,
                                .awaited = was->awaited};
         i.request.leader = 0;

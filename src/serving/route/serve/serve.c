@@ -72,6 +72,11 @@ void serve_refuse_with(struct serve_item *i, struct slice reply)
 void serve_busy(struct serve_item *i)
 {
     i->request.leader = i->batch->front->reach->self;
+    if (i->lacks != SERVE_LACKS_NOTHING) {
+        i->request.result_at = i->batch->results.len;
+        i->request.result_len = 1;
+        buffer_append_u8(&i->batch->results, i->lacks);
+    }
     serve_end(i, SERVE_BUSY);
 }
 
@@ -119,6 +124,7 @@ void serve_block(struct serve_item *i, const struct machine_txn *holder)
     if (i->blocked_us == 0 || !machine_txn_same(holder, &i->holder))
         i->blocked_us = front_now_us(f);
     i->holder = *holder;
+    i->lacks = SERVE_LACKS_NOTHING;
     i->state = ITEM_BLOCKED;
     list_push_back(&f->reach->blocked, &i->blocked);
     reach_busy(f->reach);
@@ -400,6 +406,7 @@ static inline void item_submit(struct serve_item *i, struct group *g,
         large && !group_claim_large(g, i->batch->due_us) ? ST_AGAIN : item_room(i, g, op, flags);
     if (large && st == ST_AGAIN) {
         serve_block(i, &nobody); /* it waits here, or its sender would resend all of it */
+        i->lacks = SERVE_LACKS_MEMORY;
         return;
     }
     if (st != 0) {
@@ -782,7 +789,7 @@ void serve_stop(struct serve_item *i)
     serve_scan_free(i);
     serve_changes_free(i);
     serve_wait_stop(i);
-    bool waits = i->state == ITEM_BLOCKED;
+    bool waits = i->state == ITEM_BLOCKED || (!i->request.write && i->lacks != SERVE_LACKS_NOTHING);
     bool weighs = i->request.write && (i->state == ITEM_FETCHES || i->state == ITEM_TICKS) &&
                   i->quorum == NULL;
     if (serve_in_lane(i)) {

@@ -8,7 +8,8 @@
  * - A read sees all that was answered before it was asked for, and the writes before it in its
  *   batch.
  * - SERVE_MOVED, SERVE_BUSY and SERVE_REFUSED: surely not applied. SERVE_BUSY with this node as the
- *   leader: others' commands were in its way until the batch was due.
+ *   leader: others' commands were in its way until the batch was due, or it lacked what its result
+ *   names (enum serve_lack).
  *
  * - No write becomes an entry once the batch is due. One that is an entry by then may still be
  *   applied, until a later entry of its group is.
@@ -64,6 +65,7 @@ struct serve_item {
     bool scans;                     /* it is counted in reach_part.scans */
     uint8_t drains; /* how often it seemed too heavy, and waited for the entries before it */
     bool is_long;   /* its result was, and found no room (serve_room.c) */
+    uint8_t lacks;  /* enum serve_lack: why it was last blocked */
     struct group_proposal proposal;
     struct group_read read;
 };

@@ -54,6 +54,11 @@ static bool item_ready(struct serve_batch *b, unsigned at)
         } else if (before->request.outcome == SERVE_MOVED ||
                    before->request.outcome == SERVE_BUSY) {
             i->request.leader = before->request.leader;
+            i->lacks = before->lacks;
+            if (i->lacks != SERVE_LACKS_NOTHING) {
+                i->request.result_at = before->request.result_at;
+                i->request.result_len = before->request.result_len;
+            }
             serve_end(i, before->request.outcome);
             return false;
         } else {
@@ -110,6 +115,7 @@ static bool begin(struct serve_batch *b, struct front *f)
         i->blocked_us = 0;
         i->locks = i->frees = i->tells = i->tries_locks = i->scans = i->is_long = false;
         i->drains = 0;
+        i->lacks = SERVE_LACKS_NOTHING;
         list_node_init(&i->blocked);
         list_node_init(&i->proposal.link);
         list_node_init(&i->read.link);

@@ -65,6 +65,7 @@ bool serve_lacks_room(struct serve_item *i)
         metrics_add(&b->front->node->metrics[b->front->shard->id].request_memory_waits,
                     i->blocked_us == 0);
         serve_block(i, &nobody); /* the next tick checks again */
+        i->lacks = link_is_full(b) ? SERVE_LACKS_LINK : SERVE_LACKS_MEMORY;
         return true;
     }
     if (i == b->items && holds_results(b)) /* its sender can pass on no reply without this one */
@@ -86,5 +87,6 @@ bool serve_drops_result(struct serve_item *i, size_t at)
     b->results = kept;
     i->is_long = true;
     serve_block(i, &nobody);
+    i->lacks = SERVE_LACKS_MEMORY;
     return true;
 }

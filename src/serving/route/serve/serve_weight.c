@@ -11,7 +11,7 @@
 /* After so many fetches a key is weighed unread. Then a leader that can't read it stops when it
  * applies the entry, and another replica takes over. */
 #define UNREAD_ROUNDS 3
-#define HEAVY_PART    4 /* these are parts of weight_bytes_max() */
+#define HEAVY_PART    4 /* these are parts of weight_copied_bytes_max() */
 #define REPLIES_PART  8
 #define DRAINS        2 /* a note of growth may outlast its entry by one commit */
 
@@ -24,10 +24,18 @@ static void fetch(struct serve_item *i)
         serve_fetch_keys(i, &i->batch->front->reach->machine->cold);
 }
 
+static uint64_t weight_max_of(const struct serve_item *i)
+{
+    const struct node *node = i->batch->front->node;
+    bool locks = i->request.command.len > 1 && machine_op_locks(i->request.command.data[1]);
+    return locks ? weight_copied_bytes_max(node) : weight_bytes_max(node);
+}
+
 static void refuse(struct serve_item *i)
 {
     char text[REFUSAL_EXEC_BYTES];
-    weight_refusal(i->batch->front->node, i->request.command.data[1] == MACHINE_EXEC, text);
+    weight_refusal(i->batch->front->node, weight_max_of(i),
+                   i->request.command.data[1] == MACHINE_EXEC, text);
     serve_refuse(i, text);
 }
 
@@ -44,13 +52,14 @@ static void refuse_unless_answered(struct serve_item *i, struct group *g)
         refuse(i);
 }
 
-static bool replies_fit(struct serve_item *i, uint64_t bytes, uint64_t weight_max)
+static bool replies_fit(struct serve_item *i, uint64_t bytes)
 {
     static const uint8_t no_holder[MACHINE_TXN_NAME_BYTES + 2];
     struct serve_batch *b = i->batch;
     if (likely(bytes == 0 || b->promised_bytes == 0) ||
-        b->promised_bytes + bytes <=
-            (i->tries_locks ? txn_part_bytes_max(b->front) : weight_max / REPLIES_PART))
+        b->promised_bytes + bytes <= (i->tries_locks
+                                          ? txn_part_bytes_max(b->front)
+                                          : weight_copied_bytes_max(b->front->node) / REPLIES_PART))
         return true;
     if (i->tries_locks)
         serve_answer(i, MACHINE_LOCKED, slice_make(no_holder, sizeof(no_holder)));
@@ -62,7 +71,7 @@ static bool replies_fit(struct serve_item *i, uint64_t bytes, uint64_t weight_ma
 bool serve_weigh(struct serve_item *i, struct group *g, struct machine_weight *ret_weight)
 {
     struct machine *m = i->batch->front->reach->machine;
-    uint64_t most = weight_bytes_max(i->batch->front->node);
+    uint64_t most = weight_max_of(i);
     struct machine_weight w;
     machine_weigh(m, g, i->request.command, most, false, &w);
     bool assumes = unlikely(i->rounds >= UNREAD_ROUNDS) && m->cold.count == 1 &&
@@ -80,7 +89,7 @@ bool serve_weigh(struct serve_item *i, struct group *g, struct machine_weight *r
         serve_move_time(i, g); /* the entries before it may also shorten its values */
     } else if (unlikely(exceeds)) {
         refuse_unless_answered(i, g);
-    } else if (replies_fit(i, w.weight.reply_bytes, most)) {
+    } else if (replies_fit(i, w.weight.reply_bytes)) {
         *ret_weight = w;
         return true;
     }
@@ -91,5 +100,5 @@ bool serve_weigh(struct serve_item *i, struct group *g, struct machine_weight *r
 bool serve_is_heavy(const struct serve_item *i, uint64_t bytes)
 {
     return unlikely(bytes > GROUP_ENTRY_WEIGHT_SOFT) &&
-           bytes > weight_bytes_max(i->batch->front->node) / HEAVY_PART;
+           bytes > weight_copied_bytes_max(i->batch->front->node) / HEAVY_PART;
 }

@@ -264,10 +264,10 @@ static bool fails_at_once(struct txn *t, uint16_t partition)
 static void gather(struct txn *t)
 {
     bool nodes = false;
-    if (VALUE_COPIES * t->overlay.key_bytes > weight_bytes_max(t->front->node) &&
+    if (VALUE_COPIES * t->overlay.key_bytes > weight_copied_bytes_max(t->front->node) &&
         t->overlay.key_bytes > 2 * txn_part_bytes_max(t->front)) { /* any RENAME fits */
         char text[REFUSAL_EXEC_BYTES];
-        weight_refusal(t->front->node, false, text);
+        weight_refusal(t->front->node, weight_copied_bytes_max(t->front->node), false, text);
         txn_refuse_limit(t, text);
         return;
     }

@@ -113,7 +113,7 @@ struct txn_row *txn_overlay_row(const struct txn_overlay *o, unsigned i)
 
 uint64_t txn_overlay_node_bytes_max(const struct txn_overlay *o)
 {
-    uint64_t bytes = weight_bytes_max(o->front->node);
+    uint64_t bytes = weight_copied_bytes_max(o->front->node);
     return bytes < NODE_BYTES_MAX ? bytes : NODE_BYTES_MAX;
 }
 
@@ -519,8 +519,10 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
                             o->limited ? result->len - first : 0, o->refusal);
         /* The writes are copied once more, into the steps. */
         uint64_t all = 2 * overlay_bytes(o->writes) + result->len;
-        if (!run->stopped && all > others && all - others > weight_bytes_max(o->front->node)) {
-            weight_refusal(o->front->node, true, o->refusal);
+        if (!run->stopped && all > others &&
+            all - others > weight_copied_bytes_max(o->front->node)) {
+            weight_refusal(o->front->node, weight_copied_bytes_max(o->front->node), true,
+                           o->refusal);
             run->stopped = true;
         }
     }

@@ -193,7 +193,8 @@ bool txn_step_add(struct txn *t, struct txn_part *part, enum machine_op op, uint
         route_add(t->route, part->partition, op != MACHINE_NODES && op != MACHINE_PEEK, &out);
     part->asked = true;
     if (machine_op_locks(op) || op == MACHINE_PEEK) /* the values of two full partitions fit */
-        route_limit_results(t->route, weight_bytes_max(t->front->node) / 2 + ANSWER_HEADS_BYTES);
+        route_limit_results(t->route,
+                            weight_copied_bytes_max(t->front->node) / 2 + ANSWER_HEADS_BYTES);
     if (t->tentative_us != 0 && (machine_op_locks(op) || op == MACHINE_PEEK)) {
         route_limit_results(t->route, TENTATIVE_READ_BYTES);
         route_hurries(t->route, t->tentative_us);

@@ -100,13 +100,13 @@ static void test_given_settings_raise_a_standalone_limit(void **state)
     MEM_AUTO struct node *node = mem_zalloc(sizeof(*node));
     node->settings = &settings;
     node->large.machine_bytes = 256 * MIB;
-    assert_int_equal(weight_bytes_max(node), 32 * MIB);
+    assert_int_equal(weight_bytes_max(node), 64 * MIB);
     settings.source[CONFIG_INDEX_value_bytes_max] = FROM_FILE;
     assert_int_equal(weight_bytes_max(node), 80 * MIB);
     settings.source[CONFIG_INDEX_multi_bytes_max] = FROM_FILE;
     assert_int_equal(weight_bytes_max(node), 100 * MIB);
     node->large.smallest_bytes = 256 * MIB;
-    assert_int_equal(weight_bytes_max(node), 32 * MIB);
+    assert_int_equal(weight_bytes_max(node), 64 * MIB);
 }
 
 static void test_limit_follows_machines(void **state)
@@ -117,9 +117,10 @@ static void test_limit_follows_machines(void **state)
     node->large.memory_bytes = 100 * MIB;
     assert_int_equal(weight_bytes_max(node), UINT64_MAX);
     node->large.machine_bytes = 8192 * MIB;
-    assert_int_equal(weight_bytes_max(node), 1024 * MIB);
+    assert_int_equal(weight_bytes_max(node), 2048 * MIB);
     node->large.smallest_bytes = 512 * MIB;
-    assert_int_equal(weight_bytes_max(node), 64 * MIB);
+    assert_int_equal(weight_bytes_max(node), 128 * MIB);
+    assert_int_equal(weight_copied_bytes_max(node), 64 * MIB);
     settings.cluster_command_bytes_max = 64 << 20;
     assert_int_equal(weight_bytes_max(node), 256 * MIB);
 }
