@@ -170,9 +170,15 @@ static void collect(struct cluster_conn *c)
 {
     struct iovec iov[4];
     int count;
-    while ((count = session_output(c->session, iov, 4)) > 0) {
+    while ((!c->throttled || c->readable_bytes > 0) &&
+           (count = session_output(c->session, iov, 4)) > 0) {
         size_t total = 0;
         for (int i = 0; i < count; i++) {
+            if (c->throttled) {
+                iov[i].iov_len =
+                    iov[i].iov_len < c->readable_bytes ? iov[i].iov_len : c->readable_bytes;
+                c->readable_bytes -= iov[i].iov_len;
+            }
             resp_reply_reader_feed(c->reader, slice_make(iov[i].iov_base, iov[i].iov_len));
             total += iov[i].iov_len;
         }

@@ -24,6 +24,8 @@ struct cluster_conn { /* the caller's, zeroed */
     struct list_node link;
     enum session_state state;
     bool runnable, to_close;
+    bool throttled; /* the client reads only readable_bytes more */
+    size_t readable_bytes;
     uint64_t left_us; /* the client closed its end then; 0: it has not */
 };
 
