@@ -22,7 +22,8 @@
 #define TTL_MS_MAX      3000
 #define LONG_TTL        "EX 1000000"
 #define CHECK_US        250000
-#define CEILING_PERCENT 140
+#define CUT_PERCENT_MIN 90 /* of the limit, while a link is broken */
+#define CUT_PERCENT_MAX 140
 #define SLOW_WRITE_US   40000 /* between two writes while a link is broken */
 
 enum stage { STAGE_FAULTS, STAGE_SLOW, STAGE_CUT_CACHE, STAGE_CUT_QUOTA, STAGE_MENDED, STAGE_OVER };
@@ -133,8 +134,8 @@ static uint64_t check(struct cache_clients *c)
     c->was_full |= bytes > LIMIT_BYTES;
     uint64_t percent = 100 * bytes / LIMIT_BYTES;
     if ((c->stage == STAGE_CUT_CACHE || c->stage == STAGE_CUT_QUOTA) &&
-        (percent < FLOOR_PERCENT || percent > CEILING_PERCENT))
-        world_fail(sim->world, percent < FLOOR_PERCENT ? "undersize" : "oversize",
+        (percent < CUT_PERCENT_MIN || percent > CUT_PERCENT_MAX))
+        world_fail(sim->world, percent < CUT_PERCENT_MIN ? "undersize" : "oversize",
                    "a %s is at %" PRIu64 " %% of its limit while a link is broken",
                    c->stage == STAGE_CUT_CACHE ? "cache" : "quota", percent);
     else if (c->kind == KIND_GROWING && c->was_full && bytes < LIMIT_BYTES * FLOOR_PERCENT / 100)

@@ -319,7 +319,7 @@ static uint64_t age_min_ms(const struct space *s, uint64_t now_us)
             return 0;
         oldest_ms = p->age_ms > oldest_ms ? p->age_ms : oldest_ms;
     }
-    return oldest_ms - oldest_ms / 2;
+    return oldest_ms - oldest_ms / 4;
 }
 
 static struct sizes_pace grant(struct space *s, uint64_t now_us)

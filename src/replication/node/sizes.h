@@ -8,7 +8,7 @@
  * reports by that. So a report that is not renewed causes its excess to be evicted only once. The
  * same holds for reports that arrive late. Those of a deposed leader are ignored.
  *
- * Only shards whose victims are at least half as old as the oldest ones take part in a round. None
+ * Only shards whose victims are at least 3/4 as old as the oldest ones take part in a round. None
  * does while a shard with evictable keys has yet to find their age.
  *
  * The reports are of different moments, so a key that moves may be in two of them. Eviction

@@ -252,7 +252,7 @@ static uint64_t share(uint64_t bytes, struct sizes_pace pace, struct weight_tota
  * meanwhile, so it never claims to be the oldest. */
 static void pause_round(struct eviction *x)
 {
-    uint64_t most_ms = x->age_min_ms + x->age_min_ms / 2;
+    uint64_t most_ms = x->age_min_ms + x->age_min_ms / 8;
     if (x->age_min_ms != 0 && cutoff_age_ms(x) >= x->age_min_ms)
         x->age_ms = cutoff_age_ms(x) < most_ms ? cutoff_age_ms(x) : most_ms;
     x->futile_rounds = 0;

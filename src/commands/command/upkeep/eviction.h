@@ -10,7 +10,7 @@
  * Under a volatile policy the hand learns where a partition's keys with a TTL begin and end. It
  * passes the other keys in between, as many in a round as the shard's time allows.
  *
- * A shard may hold only keys that are in use. So it pauses while its victims would be far younger
+ * A shard may hold only keys that are in use. So it pauses while its victims would be younger
  * than those of the oldest shard (node/sizes.h). A shard that may not evict, or has failed to for
  * three seconds, reports the lowest age, so that the others do not wait for it.
  *

@@ -120,12 +120,12 @@ static struct sizes_pace pace_at_ages(uint64_t large_ms, uint64_t small_ms, uint
 static void test_the_oldest_victims_set_the_pace(void **state)
 {
     const struct sizes_pace pace = pace_at_ages(10, 8000, 400);
-    assert_int_equal(pace.age_min_ms, 4000);
+    assert_int_equal(pace.age_min_ms, 6000);
     assert_int_equal(pace.bytes, 100);
     assert_int_equal(pace.evictable_bytes, 400);
-    assert_int_equal(pace_at_ages(4000, 8000, 400).evictable_bytes, 1500);
+    assert_int_equal(pace_at_ages(6000, 8000, 400).evictable_bytes, 1500);
     assert_int_equal(pace_at_ages(10, 0, 400).age_min_ms, 0);
-    assert_int_equal(pace_at_ages(10, 8000, 0).age_min_ms, 5);
+    assert_int_equal(pace_at_ages(10, 8000, 0).age_min_ms, 8);
     assert_int_equal(pace_at_ages(1, 0, 0).age_min_ms, 1);
 }
 
