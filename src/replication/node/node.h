@@ -113,8 +113,8 @@ struct node_part {
         uint64_t asked_us, sound_us, sound_node, sound_epoch; /* the other owners' last messages */
         struct node_said {
             uint64_t node, damaged_us, unfit_us, backlog_us;
-        } said[RING_REPLICAS_MAX];                       /* by node, in no order */
-        uint64_t step_us, lead_us, leave_us, backlog_us; /* of its shard alone, as is: */
+        } said[RING_REPLICAS_MAX];                         /* by node, in no order */
+        uint64_t step_us, lead_us, recheck_us, backlog_us; /* of its shard alone, as is: */
         bool damaged;
     } heal;
     struct node_recovery {        /* cluster/driver/cluster_recovery.c; of its shard alone */

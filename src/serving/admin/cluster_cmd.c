@@ -55,7 +55,7 @@ static bool may_leave(struct call *c, const struct cluster_view *view, const str
         reply_error(c,
                     "ERR no member would be left to hold the data: node %s is the last one. To end "
                     "the cluster, stop its server; started with an empty data directory it can "
-                    "JOIN another. Export its keys first: no other node has them",
+                    "JOIN another",
                     name);
         return false;
     }

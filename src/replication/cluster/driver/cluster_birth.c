@@ -362,8 +362,9 @@ static void decide(struct cluster *c)
     else if (l.cluster != 0 && !c->has_data)
         join(c, l.cluster);
     else if (l.cluster != 0)
-        obstacle(c, "a cluster exists, but this node has data of its own: export its keys and "
-                    "empty its data directory to join, or let the others join this one");
+        obstacle(c,
+                 "a cluster exists, but this node has data of its own: empty its data directory "
+                 "to join, or let the others join this one. Export its keys before you empty it");
     else if (c->found_wanted)
         found_alone(c);
     else if (c->options.expect > 1 || !l.any || l.unsure)
@@ -460,7 +461,8 @@ static const char *list_obstacle(const struct cluster *c, bool too_many)
             continue;
         if (k->meta.has_data)
             return "one of the peers has data of its own: run CLUSTER FOUND on it, so that the "
-                   "others join it, or export its keys and empty its data directory";
+                   "others join it, or empty its data directory. Export its keys before you empty "
+                   "it";
         if (too_many || k->meta.expect != c->options.expect ||
             (c->seen != 0 && k->meta.seen != 0 && k->meta.seen != c->seen))
             return "the lists of peers differ: restart the nodes with the same addresses in "

@@ -10,7 +10,6 @@
 #include "group/group_copy.h"
 #include "group/group_heal.h"
 #include "group/quorums.h"
-#include "node/timing.h"
 #include "store/engine_install.h"
 #include "store/tier_damage.h"
 #include "wire/version.h"
@@ -22,7 +21,6 @@ enum { DAMAGED = 2, SOUND = 3, BEHIND = 5, OUTDATED = 6, BACKLOG = 7, REREAD = 8
 #define DOUBT_US   60000000 /* for a live owner to find its damage again */
 #define LEAD_US    30000000 /* of each leader, while all replicas may be damaged */
 #define BLOCKED_US 3000000  /* the same for one that can't apply the next entry */
-#define LEAVE_US   10000000 /* until a move that has not begun is taken back */
 
 static bool is_recent(const struct shard *s, uint64_t us)
 {
@@ -273,6 +271,17 @@ void cluster_heal_recheck(const struct shard *s, unsigned place)
     }
 }
 
+bool cluster_heal_holds_move(const struct shard *s, unsigned place)
+{
+    struct node_heal *heal = &s->node->parts[place].heal;
+    bool waits = cluster_heal_move_waits(s, place) != 0;
+    if (waits && s->now_us >= heal->recheck_us) {
+        heal->recheck_us = s->now_us + STEP_US;
+        cluster_heal_recheck(s, place);
+    }
+    return waits;
+}
+
 /* --- quorum keyspaces --- */
 
 static void propose_leave(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
@@ -302,15 +311,9 @@ static void step_quorum(struct cluster_shard *cs, unsigned place, const struct r
 {
     const struct shard *s = cs->shard;
     struct node_heal *heal = &s->node->parts[place].heal;
-    if (row->stage != RING_LEARN || ring_set_has_node(&row->other, s->view->self) ||
-        row->other.count >= row->owners.count)
-        heal->leave_us = s->now_us;
     bool has_sound = ring_set_has_node(&row->owners, DAMAGE_GET(heal->sound_node)) &&
                      is_recent(s, DAMAGE_GET(heal->sound_us));
-    if (s->now_us > heal->leave_us + timing_wait_us(s->node, LEAVE_US))
-        cluster_shard_step(cs, place, row,
-                           RING_SETTLED); /* another replica may need a move first */
-    else if (row->stage == RING_SETTLED && has_sound && DAMAGE_GET(heal->sound_epoch) == row->epoch)
+    if (row->stage == RING_SETTLED && has_sound && DAMAGE_GET(heal->sound_epoch) == row->epoch)
         propose_leave(cs, place, row);
 }
 

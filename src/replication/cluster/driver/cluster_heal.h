@@ -20,7 +20,8 @@
  * its leader plans no such move. One that has begun goes no further, and a damaged replica takes it
  * back, which frees the row for the moves that heal. A restart hides damage, so an owner that falls
  * silent without having said BEHIND stays in doubt for a while, and is asked to REREAD its rows.
- * Not guaranteed: damage that is found later than that, or after the members have changed.
+ * Not guaranteed: damage that is found later than that, or after the members have changed. Doubts
+ * are kept in memory, and no node has any about itself.
  *
  * A whole replica says BACKLOG while it has much to apply (group/group_backlog.h). Leader
  * balancing then skips it, but a leader that must hand over may still choose it.
@@ -48,8 +49,10 @@ uint64_t cluster_heal_keeper(const struct shard *s, unsigned place, const struct
 /* The same for the move that is under way, if it can still go back. A leader also stays for a
  * repair that makes progress. Call it on the place's shard. */
 uint64_t cluster_heal_move_waits(const struct shard *s, unsigned place);
-/* The cluster log's leader calls it regularly while it holds a move back. */
+/* Asks the owners that are in doubt to read their rows. Call it regularly while a move waits. */
 void cluster_heal_recheck(const struct shard *s, unsigned place);
+/* Both, for a replica that advances the move. Returns whether the move waits. */
+bool cluster_heal_holds_move(const struct shard *s, unsigned place);
 /* If some owner is unfit, slow or has a backlog, hands the leadership to the best one that is fit.
  * Returns whether it did. */
 bool cluster_heal_hands_over(const struct shard *s, struct group *g);

@@ -88,7 +88,7 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
     unsigned rank = rank_of(view, row);
     if (row->stage == RING_SETTLED || rank == UINT32_MAX)
         return false;
-    bool waits = cluster_heal_move_waits(cs->shard, place) != 0;
+    bool waits = cluster_heal_holds_move(cs->shard, place);
     if (waits && row->stage == RING_READ_NEW)
         cluster_shard_step(cs, place, row, RING_WRITE_BOTH);
     else if (!waits && quorum_may_step(q, rank, &next))

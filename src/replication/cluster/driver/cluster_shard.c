@@ -402,9 +402,8 @@ static void move_on(struct cluster_shard *cs, unsigned partition, const struct r
         change_members(cs, partition, row, g, &target);
         return;
     }
-    if (row->stage == RING_LEARN && caught_up(g, status, now) &&
-        majority_heard(cs, g, &row->other, ANSWERED_US, true) &&
-        cluster_heal_move_waits(cs->shard, partition) == 0)
+    if (row->stage == RING_LEARN && !cluster_heal_holds_move(cs->shard, partition) &&
+        caught_up(g, status, now) && majority_heard(cs, g, &row->other, ANSWERED_US, true))
         cluster_shard_step(cs, partition, row, RING_JOINT);
     else if (row->stage == RING_JOINT)
         cluster_shard_step(cs, partition, row, RING_CLEANUP);

@@ -283,7 +283,7 @@ static bool is_needed(const struct cluster_facts *f, const struct cluster_health
         h->risks != NULL ? ring_map_members(cluster_state_map(f->view->state), &count) : NULL;
     for (unsigned i = 0; i < h->recovery.count; i++)
         if (h->recovery.notes[i].kind == RECOVERY_NO_COPY && h->recovery.notes[i].node == node)
-            return true; /* no copy is better than its damaged one */
+            return true; /* no other node has a better copy */
     for (unsigned i = 0; i < count; i++)
         if (members[i].id == node)
             return h->risks[i].partitions > 0 || h->risks[i].log || has_last_copy(h, node);
