@@ -91,7 +91,10 @@ void cmd_changes_begin(struct call *c)
     struct reading *x = changes_create(c);
     bool sound = parse_begin(c, x);
     x->cursor.history = history_of(c->shard, c->db).id;
-    if (sound && x->cursor.history == 0)
+    if (sound && x->cursor.history == 0 && size_limit_evicts(c->node->keyspaces.limit[c->db]))
+        reply_error(
+            c, "NOHISTORY this keyspace keeps no history: its POLICY evicts, so it can't have one");
+    else if (sound && x->cursor.history == 0)
         reply_error(c, "NOHISTORY this keyspace keeps no history: KEYSPACE ALTER name HISTORY "
                        "seconds starts one");
     changes_run(x, sound && x->cursor.history != 0);

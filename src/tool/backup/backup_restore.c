@@ -478,9 +478,9 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
             "or cancel that with `torc keyspace alter %s partitions 1 online`.",
             p->name, p->name);
     /* Setting PARTITIONS 1 flushes the keyspace. So it must be empty, with no concurrent writers
-     * expected. */
+     * expected. It may be refused, so it is not tried once --replace has deleted keys. */
     p->gets_home = p->exists && k->one_partition && !p->kind.one_partition && p->kind.write == 0 &&
-                   (p->kind.keys == 0 || o->only.replace) && !keeps_keys(o);
+                   p->kind.keys == 0 && !keeps_keys(o) && !(o->only.replace && r->is_rerun);
     p->kind.one_partition |= p->gets_home;
     /* A copy under another name must not take the original's clients. */
     p->gets_number = k->number != 0 && p->kind.number == 0 && strcmp(p->name, k->name) == 0;
@@ -625,28 +625,14 @@ static int set_limit(struct restore *r, size_t i, bool last, struct failure *fai
     return backup_keyspace_set_limit(r->client, p->name, &p->kind.limit, failure);
 }
 
-/* Deletes the keys of those keyspaces. */
-static int set_homes(struct restore *r, struct failure *failure)
-{
-    int st = 0;
-    for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
-        if (r->plans[i].gets_home)
-            st = backup_keyspace_set_home(r->client, r->plans[i].name, failure);
-    return st;
-}
-
-static int delete_keys(struct restore *r, struct failure *failure)
-{
-    int st = set_homes(r, failure);
-    return st < 0 ? st : backup_replace_delete(r->client, &r->options->only, failure);
-}
-
 /* A whole restore sets TTLs after the rows, in set_ttl(). A restore of selected keys sets the TTL
  * at creation: it never alters an existing keyspace's TTL, so a rerun could not add it. */
 static int create_keyspaces(struct restore *r, struct failure *failure)
 {
-    int st = r->options->only.replace ? 0 : set_homes(r, failure);
+    int st = 0;
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++) {
+        if (r->plans[i].gets_home)
+            st = backup_keyspace_set_home(r->client, r->plans[i].name, failure);
         if (r->plans[i].exists || r->plans[i].unused)
             continue;
         st = backup_keyspace_create(r->client, &r->target, &r->m->keyspaces[i], r->plans[i].name,
@@ -752,7 +738,7 @@ static int write_all(struct restore *r, struct failure *failure)
     if (st < 0)
         return st;
     CHECK(recorded || !only->replace);
-    st = only->replace ? delete_keys(r, failure) : 0;
+    st = only->replace ? backup_replace_delete(r->client, only, failure) : 0;
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
         st = set_limit(r, i, false, failure);
     progress_start(&r->progress, 0);

@@ -69,11 +69,20 @@ int evictions_check(struct evictions *e, struct applier *applier, int database,
         st = e->is_cache && !e->has_exceeded ? measure(e, applier, database, name, failure) : 0;
     } while (st == ST_NOTFOUND && moment == EVICTIONS_END && retry_wait(&retry, failure) == 0);
     e->has_exceeded &= moment != EVICTIONS_BEGIN;
+    const char *outcome = st == ST_DENIED
+                              ? "they may be wrong (Torc refuses KEYSPACE INFO, which would tell)"
+                              : "they may be wrong";
+    if (e->has_built && e->has_exceeded && strstr(policy, "allkeys") != NULL) {
+        REPLY_AUTO struct resp_reply reply = {0};
+        const struct slice flush = slice_str("FLUSHDB");
+        if (applier_call(applier, database, 1, &flush, failure, &reply) == 0)
+            outcome = "it was flushed";
+    }
     if (e->has_built && (e->has_exceeded || st == ST_DENIED))
         return failure_set(
             failure, ST_LIMIT,
-            "keyspace %s may have evicted keys that are written in several steps, so they may be "
-            "wrong%s. Lift its MAXSIZE until the move is over: `torc keyspace alter %s maxsize 0`.",
-            name, st == ST_DENIED ? " (Torc refuses KEYSPACE INFO, which would tell)" : "", name);
+            "keyspace %s may have evicted keys that are written in several steps, so %s. "
+            "Lift its MAXSIZE until the move is over: `torc keyspace alter %s maxsize 0`.",
+            name, outcome, name);
     return st == ST_DENIED || (st == ST_NOTFOUND && moment != EVICTIONS_END) ? 0 : st;
 }

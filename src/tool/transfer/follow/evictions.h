@@ -20,6 +20,6 @@ bool evictions_write_builds(size_t argc, const struct slice *argv, struct buffer
 
 enum evictions_moment { EVICTIONS_BEGIN, EVICTIONS_DURING, EVICTIONS_END };
 
-/* ST_LIMIT: keys of the database may be wrong. */
+/* ST_LIMIT: keys of the database may be wrong. If its policy lets any key go, it is flushed. */
 int evictions_check(struct evictions *e, struct applier *applier, int database,
                     enum evictions_moment moment, struct failure *failure);
