@@ -28,6 +28,10 @@ void key_use_slow(const struct call *c, const struct key *key)
 {
     if (only_inspects[c->command->does] || (has_no_touch(c) && c->command->does != DO_touch))
         return;
+    if (c->node->shards == 1) {
+        engine_note_use(c->shard->engine, key);
+        return;
+    }
     unsigned owner = node_shard_index(c->node, key->partition);
     /* A write buffer also has rows of shards that this thread may not access. */
     if (c->place == NULL || owner == c->shard->id || call_holds(c, owner))

@@ -284,7 +284,7 @@ struct engine {
     int64_t
         keyspace_lowest; /* in the tier at the start, in one partition: keys are spread over all */
     struct list_head keyspaces;
-    struct engine_keyspace *keyspace_last; /* of the last put, or NULL */
+    struct engine_keyspace *keyspace_last; /* of the last put or noted use, or NULL */
     bool counts_asked;        /* some keyspace has a count that is wanted, or under way */
     struct engine_warm *warm; /* after a start; else NULL */
     bool filled_uncounted;    /* from the tier, into memory, when that was NULL */

@@ -335,7 +335,9 @@ bool engine_weighs(const struct engine *e, uint32_t keyspace)
 
 void engine_note_use(struct engine *e, const struct key *key)
 {
-    struct engine_weights *w = weights_of(e, key->keyspace);
+    if (unlikely(e->keyspace_last == NULL || e->keyspace_last->id != key->keyspace))
+        e->keyspace_last = engine_keyspace_find(e, key->keyspace);
+    struct engine_weights *w = e->keyspace_last != NULL ? e->keyspace_last->weights : NULL;
     if (w == NULL)
         return;
     uint64_t put_ms = hlc_wall_ms(w->stamp);

@@ -20,7 +20,7 @@ static uint64_t tag_of(uint64_t hash)
 }
 
 /* The hash's entry, or else the oldest one of its set. */
-static uint64_t *find(const struct read_times *r, uint64_t hash)
+static inline uint64_t *find(const struct read_times *r, uint64_t hash)
 {
     uint64_t *entries = r->sets[hash & (r->count - 1)].entries, *oldest = entries;
 #pragma GCC unroll 8
