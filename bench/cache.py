@@ -1,8 +1,12 @@
-"""A keyspace that evicts: its hits beside a Redis that holds as many keys, and the CPU time of a write into it."""
+"""A keyspace that evicts: its hits beside a Redis that holds as many keys, the CPU time of a write into it, and its disk space."""
+import base64
+import contextlib
 import functools
 import itertools
+import pathlib
 import random
 import statistics
+import typing
 
 import costs
 from parts import Load, Plan, Result, alternate
@@ -13,6 +17,16 @@ VALUE = "x" * 500
 KEY_BYTES = 48  # of MAXSIZE, for each key
 BATCH = 200
 CACHE_DB, ROOMY_DB = 1, 2
+MIB = 1 << 20
+PAGE_BYTES = 20_000
+SMALL_LOG = "--table-memory 32mb --log-bytes-max 128mb --log-segment-bytes 16mb"
+DISKS = (40, "--table-memory 256mb", 2000), (40, SMALL_LOG, 1000), (400, SMALL_LOG, 3000)  # MiB of the limit, flags, MiB to write
+# Whether the key of a rank, among so many, has the common hash tag.
+LAYOUTS: dict[str, typing.Callable[[int, int], bool]] = {
+    "None": lambda rank, keys: False,
+    "Three of four": lambda rank, keys: rank % 4 > 0,
+    "The most popular 7 %": lambda rank, keys: rank < 0.07 * keys,
+    "All but those": lambda rank, keys: rank >= 0.07 * keys}
 
 
 def key(number: int) -> str:
@@ -30,10 +44,11 @@ def look_aside(server: Server, requests: list[str]) -> Result:
     return {"hits": statistics.mean(hits[len(hits) // 2:]), "keys": statistics.mean(held[len(held) // 2:])}
 
 
-def zipf(plan: Plan, keys: int, exponent: float) -> Result:
+def zipf(plan: Plan, keys: int, exponent: float, *flags: str, layout: str = "None") -> Result:
     weights = list(itertools.accumulate(rank ** -exponent for rank in range(1, keys + 1)))
-    requests = [key(rank) for rank in random.Random(1).choices(range(keys), cum_weights=weights, k=3 * keys)]
-    with Torc(plan.programs) as torc:
+    requests = ["{t}" * LAYOUTS[layout](rank, keys) + key(rank)
+                for rank in random.Random(1).choices(range(keys), cum_weights=weights, k=3 * keys)]
+    with Torc(plan.programs, *flags) as torc:
         ask(torc.ports[0], f"KEYSPACE ALTER 0 MAXSIZE {keys // 10 * (KEY_BYTES + len(key(0)) + len(VALUE))} POLICY allkeys-lru")
         ours = look_aside(torc, requests)
     with Redis("Redis", plan.programs.redis, "--appendonly", "no", "--maxmemory-policy", "allkeys-lru") as redis:
@@ -67,3 +82,31 @@ def measure(plan: Plan) -> Result:
     with TorcCluster(plan.programs, "--shards", "1") as cluster:
         cases.append(writes(plan, cluster, "Three nodes", keys, plan.requests(20_000)))
     return {"keys": keys, "cases": cases, "rows": [zipf(plan, keys, exponent) for exponent in EXPONENTS]}
+
+
+def uneven(plan: Plan) -> Result:
+    keys, exponent = plan.size(200_000), EXPONENTS[1]
+    return {"keys": keys, "exponent": exponent, "rows": {name: zipf(plan, keys, exponent, "--shards", "4", layout=name) for name in LAYOUTS}}
+
+
+def allocated_bytes(folder: pathlib.Path) -> int:
+    total = 0
+    for path in folder.iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            total += path.stat().st_blocks * 512
+    return total
+
+
+def disk_peaks(plan: Plan, limit_bytes: int, flags: str, written_bytes: int) -> Result:
+    noise, peaks, batch = random.Random(1), {"log": 0, "rocks": 0}, BATCH // 4
+    with Torc(plan.programs, "--shards", "1", *flags.split()) as torc:
+        ask(torc.ports[0], f"KEYSPACE ALTER 0 MAXSIZE {limit_bytes} POLICY allkeys-lru")
+        for at in range(0, written_bytes // PAGE_BYTES, batch):
+            ask(torc.ports[0], *(f"SET {key(at + n)} {base64.b64encode(noise.randbytes(PAGE_BYTES * 3 // 4)).decode()}" for n in range(batch)))
+            peaks = {name: max(peak, allocated_bytes(pathlib.Path(torc.dir, "data", name))) for name, peak in peaks.items()}
+    plan.say(f"{limit_bytes // MIB} MiB with {flags}: log {peaks['log'] // MIB} MiB, store {peaks['rocks'] // MIB} MiB")
+    return {"limit": limit_bytes, "flags": flags, "written": written_bytes, **peaks}
+
+
+def disk(plan: Plan) -> Result:
+    return {"value_bytes": PAGE_BYTES, "rows": [disk_peaks(plan, limit * MIB, flags, plan.size(written * MIB)) for limit, flags, written in DISKS]}

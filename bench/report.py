@@ -359,6 +359,22 @@ def cache(part: Result) -> Blocks:
             *costs(part, [("Full", "Below the limit")])]
 
 
+def cache_shards(part: Result) -> Blocks:
+    names = "Torc", "Redis"
+    rows = [[layout, *(f"{row[name]['hits']:.1%}" for name in names), *(f"{row[name]['keys']:,.0f}" for name in names)]
+            for layout, row in part["rows"].items()]
+    return [text(f"""The same Zipf load, with {part['keys']:,} keys and the exponent {part['exponent']}, runs on four shards.
+                 A hash tag puts some of the keys into one shard."""),
+            table(["Keys with the tag", *(f"Hits, {name}" for name in names), *(f"Keys, {name}" for name in names)], rows)]
+
+
+def cache_disk(part: Result) -> Blocks:
+    rows = [[f"`{row['flags']}`", *(f"{row[name] / MIB:,.0f}" for name in ("limit", "written", "log", "rocks"))] for row in part["rows"]]
+    return [text(f"""One client writes new keys with {part['value_bytes']:,} random characters to a single node with `allkeys-lru`.
+                 The table has the most space that the commit log and the store took, in MiB."""),
+            table(["Flags", "`MAXSIZE`", "Written", "Log", "Store"], rows)]
+
+
 def long_commands(part: Result) -> Blocks:
     rows: dict[str, dict[str, str]] = {}
     for one in part["rows"]:
@@ -434,7 +450,8 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "one-redis": ("Three nodes as one Redis", one_redis),
     "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands), "edits": ("Edits of a long string", edits),
-    "cache": ("A keyspace that evicts", cache),
+    "cache": ("A keyspace that evicts", cache), "cache-shards": ("Eviction on uneven shards", cache_shards),
+    "cache-disk": ("The disk space of a cache", cache_disk),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
 SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"
