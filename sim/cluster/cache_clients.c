@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 #include "command/upkeep/weighed.h"
@@ -221,14 +222,23 @@ static void ask_mixed(struct queue_client *a)
 
 /* --- a broken link --- */
 
+static void on_slow_write(struct queue_client *a, uint32_t arg, enum queue_outcome outcome,
+                          const struct resp_reply *r)
+{
+    if (container_of(a, struct client, client)->of->stage == STAGE_CUT_CACHE &&
+        outcome == QUEUE_DONE && r->type == RESP_REPLY_ERROR &&
+        strstr((const char *)r->data, "without a TTL") != NULL)
+        world_fail(a->scene->sim->world, "undersize", "a quota that has room says -%s", r->data);
+}
+
 static void ask_slowly(struct cache_clients *c, struct queue_client *a)
 {
     if (c->stage >= STAGE_MENDED) {
         queue_send(a, NULL, 0, "EXPIRE k%u 1000000", c->next_key++ % SHARED_KEYS);
     } else if (c->write_us <= queue_now_us(c->scene)) {
         c->write_us = queue_now_us(c->scene) + SLOW_WRITE_US;
-        queue_send(a, NULL, 0, "SET k%u %0*u %s", c->next_key++ % SHARED_KEYS, VALUE_BYTES, 0,
-                   c->stage == STAGE_CUT_QUOTA ? "" : LONG_TTL);
+        queue_send(a, on_slow_write, 0, "SET k%u %0*u %s", c->next_key++ % SHARED_KEYS, VALUE_BYTES,
+                   0, c->stage == STAGE_CUT_QUOTA ? "" : LONG_TTL);
     }
 }
 

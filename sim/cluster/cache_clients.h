@@ -8,7 +8,8 @@
  *
  * `oversize`: after the faults, a run of the last kind on three nodes writes slowly while one link
  * is broken, and the size rises far above the limit. It first writes keys with a TTL, and then keys
- * without one, for which the limit is a quota. `undersize`: the size falls far below it meanwhile.
+ * without one, for which the limit is a quota. `undersize`: the size falls far below it meanwhile,
+ * or the quota refuses writes before it is full.
  *
  * In the end all nodes must come to know the size, and it must be within the limit. */
 #pragma once
