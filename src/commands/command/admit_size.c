@@ -13,8 +13,7 @@
 #include "node/timing.h"
 #include "store/engine_page.h"
 
-#define LAG_PERCENT       125 /* of the limit: above it, writers wait for eviction */
-#define RESERVE_PART      4   /* of the limit: what moves may add to a full keyspace */
+#define RESERVE_PART      4 /* of the limit: what moves may add to a full keyspace */
 #define RESERVE_BYTES_MIN (64 << 20)
 #define POLL_US           20000
 
@@ -32,7 +31,7 @@ static enum obstacle obstacle_of(const struct node *node, unsigned db, uint64_t 
     const struct keyspace_size size = sizes_of(node, db);
     if (size_limit_is_full(limit, size.bytes, size.evictable_bytes))
         return OBSTACLE_FULL;
-    uint64_t most = limit.bytes * LAG_PERCENT / 100 + size.inherited_bytes;
+    uint64_t most = limit.bytes * SIZES_LAG_PERCENT / 100 + size.inherited_bytes;
     return size.fresh_bytes > most ? OBSTACLE_LAG : OBSTACLE_NONE;
 }
 

@@ -14,6 +14,8 @@
 /* For each report: clocks drift, and a lasting delay becomes the usual one. */
 #define DRIFT_US       10000
 #define EXCESS_PARTS   5
+#define LAG_ROUNDS     (SIZES_FRESH_US / SIZES_ROUND_US) /* what a dead member costs */
+#define HELP_PERCENT   112
 #define PART_BYTES_MAX (UINT64_C(1) << 48) /* so that no sum overflows */
 
 struct part {
@@ -37,7 +39,9 @@ struct space {
     uint64_t lowest_bytes; /* known since it became full; 0: none */
     uint64_t found_bytes;  /* to be inherited, as far as they are an excess */
     unsigned count;
-    uint64_t round; /* this and `limit`: what `pace` is for */
+    unsigned lag_rounds; /* in a row, in which writers waited; stays at LAG_ROUNDS until it fits */
+    bool has_ages;       /* all shards have known theirs at one time */
+    uint64_t round;      /* this and `limit`: what `pace` is for */
     struct size_limit limit;
     struct sizes_pace pace;
 };
@@ -127,6 +131,8 @@ static void clear(struct space *s)
     set(&s->evictable_bytes, 0);
     free(s->parts);
     s->parts = NULL;
+    s->lag_rounds = 0;
+    s->has_ages = false;
     s->pace = (struct sizes_pace){0};
 }
 
@@ -309,22 +315,38 @@ static void publish(struct space *s, uint64_t now_us)
     set(&s->known, known);
 }
 
-static uint64_t age_min_ms(const struct space *s, uint64_t now_us)
+static uint64_t age_min_ms(struct space *s, uint64_t now_us)
 {
     uint64_t oldest_ms = 0;
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         if (now_us >= p->fresh_until_us || ungranted(s, p) == 0)
             continue;
-        if (p->age_ms == 0)
+        if (p->age_ms == 0 && !s->has_ages)
             return 0;
         oldest_ms = p->age_ms > oldest_ms ? p->age_ms : oldest_ms;
     }
+    s->has_ages = oldest_ms > 1;
     return oldest_ms - oldest_ms / 4;
+}
+
+static bool is_above(const struct space *s, unsigned percent)
+{
+    return s->fresh_bytes > s->limit.bytes * percent / 100 + s->inherited_bytes;
+}
+
+static void count_lag(struct space *s)
+{
+    if (!size_limit_evicts(s->limit) || s->fresh_bytes <= s->limit.bytes)
+        s->lag_rounds = 0;
+    else if (s->lag_rounds < LAG_ROUNDS)
+        s->lag_rounds = is_above(s, SIZES_LAG_PERCENT) ? s->lag_rounds + 1 : 0;
 }
 
 static struct sizes_pace grant(struct space *s, uint64_t now_us)
 {
     uint64_t bytes = 0, evictable_bytes = 0, min_ms = age_min_ms(s, now_us);
+    if (s->lag_rounds == LAG_ROUNDS && is_above(s, HELP_PERCENT))
+        min_ms = 1;
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         if (now_us >= p->fresh_until_us)
             continue;
@@ -353,6 +375,7 @@ struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)
     if (now_us / SIZES_ROUND_US > s->round || !size_limit_equal(limit, s->limit)) {
         s->round = now_us / SIZES_ROUND_US;
         s->limit = limit;
+        count_lag(s);
         s->pace = grant(s, now_us);
     }
     publish(s, now_us);

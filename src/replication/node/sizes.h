@@ -8,8 +8,12 @@
  * reports by that. So a report that is not renewed causes its excess to be evicted only once. The
  * same holds for reports that arrive late. Those of a deposed leader are ignored.
  *
- * Only shards whose victims are at least 3/4 as old as the oldest ones take part in a round. None
- * does while a shard with evictable keys has yet to find their age.
+ * Only shards whose victims are at least 3/4 as old as the oldest ones take part in a round. At
+ * first none does, until all shards with evictable keys have found their age. A shard that starts
+ * later holds up no other.
+ *
+ * The oldest shards may be slow. Once writers have waited for SIZES_FRESH_US on end, all shards
+ * take part whenever the size is halfway to where writers wait. That ends when the keyspace fits.
  *
  * The reports are of different moments, so a key that moves may be in two of them. Eviction
  * therefore adds each partition's lowest size of the last rounds, which have a moment in common.
@@ -33,10 +37,12 @@
 
 #include "node/node.h"
 
-#define SIZES_ROUND_US 100000
-#define SIZES_FRESH_US 3000000
-#define SIZES_WANT_US  10000000
-#define SIZES_UNKNOWN  UINT64_MAX
+#define SIZES_ROUND_US    100000
+#define SIZES_FRESH_US    3000000
+#define SIZES_WANT_US     10000000
+#define SIZES_UNKNOWN     UINT64_MAX
+
+#define SIZES_LAG_PERCENT 125 /* of the limit: above it, writers wait for eviction */
 
 struct keyspace_size {
     uint64_t bytes;

@@ -16,6 +16,7 @@
 #define DRY_ROUNDS_MAX  20   /* without a victim; then the lap hurries */
 #define STUCK_ROUNDS    30   /* without an eviction; then other shards take over */
 #define RESUME_ROUNDS   3    /* until all shards have reported their true ages again */
+#define AGE_SLACK_MS    1000 /* so that short laps never wait for new reports */
 #define ROUND_ROWS      8192 /* a round scans at most so many that the policy covers, */
 #define VICTIM_ROWS     64   /* and these for each key that is due */
 #define MISSED_PART     32   /* of a place's bytes with a TTL, which a pass may leave out */
@@ -37,12 +38,12 @@ struct eviction {
     int64_t rows_left;      /* likewise */
     unsigned dry_rounds;    /* since the last victim, in this lap */
     unsigned futile_rounds; /* that had work, since the last eviction or pause */
-    unsigned resume_rounds; /* to sit out, after it was not allowed to evict */
+    unsigned resume_rounds; /* to sit out, while reported ages are out of date */
     bool hurries;           /* this lap spares no place */
     bool lapped;            /* a lap has ended */
     uint64_t mean_bytes;
     uint64_t cutoff_ms;  /* keys that were last used by then go */
-    uint64_t age_ms;     /* of that time, when it was chosen; 0: there is none yet */
+    uint64_t age_ms;     /* of that time, when it was chosen or renewed; 0: there is none yet */
     uint64_t age_min_ms; /* of this round's pace */
     uint64_t spared;     /* keys in this lap, of which `samples` is a reservoir */
     uint64_t samples[SAMPLES];
@@ -249,13 +250,23 @@ static uint64_t share(uint64_t bytes, struct sizes_pace pace, struct weight_tota
 }
 
 /* The cutoff of a pausing shard ages until the shard takes part again. Its keys may have been used
- * meanwhile, so it never claims to be the oldest. */
+ * meanwhile, so it does not come back as the oldest. */
 static void pause_round(struct eviction *x)
 {
     uint64_t most_ms = x->age_min_ms + x->age_min_ms / 8;
     if (x->age_min_ms != 0 && cutoff_age_ms(x) >= x->age_min_ms)
         x->age_ms = cutoff_age_ms(x) < most_ms ? cutoff_age_ms(x) : most_ms;
     x->futile_rounds = 0;
+}
+
+/* Under light writes a lap takes hours, and the age from its start says little. The other shards'
+ * ages are then as stale, and so is the pace. */
+static void renew_age(struct eviction *x)
+{
+    if (x->cutoff_ms == 0 || cutoff_age_ms(x) <= 2 * x->age_ms + AGE_SLACK_MS)
+        return;
+    x->age_ms = cutoff_age_ms(x);
+    x->resume_rounds = RESUME_ROUNDS;
 }
 
 static uint64_t round_bytes(struct eviction *x, struct sizes_pace pace, struct weight_total led)
@@ -282,6 +293,8 @@ void eviction_round(struct eviction *x, struct sizes_pace pace, struct weight_to
         x->resume_rounds = RESUME_ROUNDS;
     else if (x->resume_rounds > 0)
         x->resume_rounds--;
+    if (pace.bytes > 0)
+        renew_age(x);
     if (pace.bytes == 0 || led.keys == 0 || x->resume_rounds > 0) {
         victims_spare_cold(&x->victims);
         return;

@@ -124,9 +124,48 @@ static void test_the_oldest_victims_set_the_pace(void **state)
     assert_int_equal(pace.bytes, 100);
     assert_int_equal(pace.evictable_bytes, 400);
     assert_int_equal(pace_at_ages(6000, 8000, 400).evictable_bytes, 1500);
-    assert_int_equal(pace_at_ages(10, 0, 400).age_min_ms, 0);
     assert_int_equal(pace_at_ages(10, 8000, 0).age_min_ms, 8);
     assert_int_equal(pace_at_ages(1, 0, 0).age_min_ms, 1);
+}
+
+static void test_only_the_first_ages_are_awaited(void **state)
+{
+    pace_at_ages(1, 1, 400); /* as under CLIENT PAUSE */
+    assert_int_equal(pace_at_ages(8000, 0, 400).age_min_ms, 0);
+    assert_int_equal(pace_at_ages(8000, 8000, 400).age_min_ms, 6000);
+    assert_int_equal(pace_at_ages(8000, 0, 400).age_min_ms, 6000);
+    assert_int_equal(pace_at_ages(0, 0, 400).age_min_ms, 0);
+    assert_int_equal(pace_at_ages(8000, 0, 400).age_min_ms, 0);
+}
+
+static void fit(void)
+{
+    report(0, 500, 0);
+    report(1, 400, 0);
+    rounds(2);
+}
+
+static void test_all_help_a_shard_that_keeps_writers_waiting(void **state)
+{
+    for (uint64_t slow_ms = 0; slow_ms <= 8000; slow_ms += 8000) {
+        fit();
+        for (unsigned n = 0; n < SIZES_FRESH_US / SIZES_ROUND_US; n++)
+            assert_int_equal(pace_at_ages(10, slow_ms, 400 - n).age_min_ms, slow_ms * 3 / 4);
+        assert_int_equal(pace_at_ages(10, slow_ms, 370).age_min_ms, 1);
+    }
+    /* A round goes by the size of the one before. */
+    pace_at_ages(10, 8000, 10);
+    assert_int_equal(pace_at_ages(10, 8000, 100).age_min_ms, 6000);
+    assert_int_equal(pace_at_ages(10, 8000, 100).evictable_bytes, 1200);
+}
+
+static void test_inherited_excess_and_short_waits_need_no_help(void **state)
+{
+    for (unsigned n = 0; n < 100; n++)
+        assert_int_equal(pace_at_ages(10, 8000, 400).age_min_ms, 6000);
+    fit();
+    for (unsigned n = 0; n < 100; n++)
+        assert_int_equal(pace_at_ages(10, 8000, n % 10 == 0 ? 100 : 400).age_min_ms, 6000);
 }
 
 /* Each report tells of one eviction. */
@@ -173,6 +212,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_policy_applies_to_earlier_reports, setup, teardown),
         cmocka_unit_test_setup_teardown(test_wrong_reports_are_ignored, setup, teardown),
         cmocka_unit_test_setup_teardown(test_the_oldest_victims_set_the_pace, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_only_the_first_ages_are_awaited, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_all_help_a_shard_that_keeps_writers_waiting, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_inherited_excess_and_short_waits_need_no_help, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_a_report_and_its_copy_count_once, setup, teardown),
         cmocka_unit_test_setup_teardown(test_an_overtaken_copy_is_ignored, setup, teardown),
     };
