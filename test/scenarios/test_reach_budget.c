@@ -1,4 +1,5 @@
 /* The node's budget for requests and replies in flight (node/budget.h). */
+#include "command/atomic/eval.h"
 #include "command/front_state.h"
 #include "reach_rig.h"
 #include "route/reach.h"
@@ -302,6 +303,23 @@ static void set_leaders_full(bool full)
         budget_add(&large_of(i)->budget, BUDGET_LOADED, (full ? 1 : -1) * (int64_t)LIMIT_BYTES);
 }
 
+/* The leaders have memory again before the deadline, but rest after long reads. */
+static void check_wait_then_rest(void)
+{
+    struct client *c = client_connect(&rig, 4);
+    set_leaders_full(true);
+    send_text(c, "XRANGE {t}news - +\r\n");
+    rig_run(&rig, 100000);
+    set_leaders_full(false);
+    for (unsigned n = 0; n < 16000 && c->out.len == 0; n++) {
+        for (unsigned i = 1; i <= 3; i++)
+            eval_count_read_ns(host_of(&rig, i)->front, 1000000000);
+        rig_run(&rig, 1000);
+    }
+    assert_true(has_said(c, "-TRYAGAIN the command waited for memory"));
+    client_free(c);
+}
+
 static void check_wait(unsigned node, void (*set_full)(bool full), const char *error)
 {
     struct client *endless = client_connect(&rig, node), *timed = client_connect(&rig, node),
@@ -335,6 +353,66 @@ static void test_wait_is_no_conflict(void **state)
     for (unsigned node = 1; node <= 4; node++)
         check_wait(node, set_leaders_full, "-TRYAGAIN the command waited for memory in partition ");
     check_wait(4, set_links_full, "-TRYAGAIN the command waited for the link from partition ");
+    check_wait_then_rest();
+    end();
+}
+
+static void test_turn_of_large_writes_is_no_lack_of_memory(void **state)
+{
+    char line[2048];
+    snprintf(line, sizeof(line), "SET {t}short %02000d\r\n", 0);
+    start(46);
+    struct client *c = client_connect(&rig, 4);
+    for (unsigned i = 1; i <= 3; i++) {
+        large_of(i)->above_bytes = 1000;
+        assert_true(large_slot_take(&large_of(i)->entry, 0, 0));
+    }
+    send_text(c, line);
+    rig_run(&rig, 16000000);
+    assert_true(has_said(c, "-TRYAGAIN others used the keys"));
+    for (unsigned i = 1; i <= 3; i++)
+        large_slot_give(&large_of(i)->entry);
+    client_free(c);
+    end();
+}
+
+static void test_guess_waits_for_a_part(void **state)
+{
+    start(47);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "MSET a 1 b 1 c 1", "+OK\r\n");
+    rig_run(&rig, 500000);
+    host_of(&rig, 4)->front->reach->txn_bytes = LIMIT_BYTES / 2;
+    fill(4);
+    send_text(c, "MSET a 2 b 2 c 2\r\n");
+    rig_run(&rig, 500000);
+    assert_int_equal(c->out.len, 0);
+    int64_t freed = LIMIT_BYTES + LIMIT_BYTES / 4;
+    budget_add(&large_of(4)->budget, BUDGET_HELD, -freed);
+    rig_run(&rig, 500000);
+    assert_true(has_said(c, "+OK"));
+    budget_add(&large_of(4)->budget, BUDGET_HELD, freed);
+    unfill(4);
+    client_free(c);
+    end();
+}
+
+static void test_crowded_leader_cuts_no_short_batch(void **state)
+{
+    const size_t bytes = 3 * (3000 + strlen("$3000\r\n\r\n"));
+    start(48);
+    struct client *c = client_connect(&rig, 4);
+    client_expect(c, "SETRANGE {t}page 2999 x\r\nGET {t}short", ":3000\r\n$1\r\ns\r\n");
+    for (unsigned i = 1; i <= 3; i++) {
+        budget_fit_clients(&large_of(i)->budget, 5000);
+        fill(i);
+    }
+    uint64_t asks = host_of(&rig, 4)->front->reach->rpc_last;
+    assert_int_equal(client_ask(c, "GET {t}page\r\nGET {t}page\r\nGET {t}page", bytes).len, bytes);
+    assert_int_equal(host_of(&rig, 4)->front->reach->rpc_last, asks + 1);
+    for (unsigned i = 1; i <= 3; i++)
+        unfill(i);
+    client_free(c);
     end();
 }
 
@@ -487,6 +565,9 @@ int main(void)
         cmocka_unit_test(test_slow_sender_is_closed_only_in_the_way),
         cmocka_unit_test(test_timeout_counts_only_the_clients_silence),
         cmocka_unit_test(test_wait_is_no_conflict),
+        cmocka_unit_test(test_turn_of_large_writes_is_no_lack_of_memory),
+        cmocka_unit_test(test_guess_waits_for_a_part),
+        cmocka_unit_test(test_crowded_leader_cuts_no_short_batch),
         cmocka_unit_test(test_others_results_refuse_nothing),
         cmocka_unit_test(test_older_askers_get_long_shares),
         cmocka_unit_test(test_dropped_read_counts_once),

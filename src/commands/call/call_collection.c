@@ -294,10 +294,11 @@ static bool reply_is_too_long(const struct run *run)
     bool left_out =
         c->reply->exceeded && c->in_exec && c->place != NULL && !c->place->counts_errors;
     uint64_t bytes = c->reply->written - run->reply_start;
-    if (left_out || likely(bytes >> 20 == 0))
+    if (left_out || likely(bytes >> 20 == 0 && !c->short_of_memory))
         return left_out;
+    const struct budget *b = &c->node->large.budget;
     return bytes > call_reply_bytes_max(c) ||
-           (c->short_of_memory && bytes > budget_reply_bytes(&c->node->large.budget));
+           (c->short_of_memory && (bytes > budget_reply_bytes(b) || bytes > budget_room(b)));
 }
 
 static int exceed(struct run *run, enum refusal_kind limit)

@@ -145,6 +145,15 @@ static uint64_t since_of(const struct list_node *link)
     return list_entry(link, struct session_budget, link)->since_us;
 }
 
+/* What must be free for a waiter to go on. A short request that waits with a guess needs only a
+ * part, as in session_budget_delays(). It still reserves all, so that few go on at once. */
+static uint64_t needed_bytes(const struct session *s)
+{
+    const struct session_budget *q = &s->budget;
+    bool guesses = q->brief && q->resume == NULL && q->input_bytes == 0;
+    return smaller(q->wanted_bytes, guesses ? budget_limit(budget_of(s)) / GUESS_PART : UINT64_MAX);
+}
+
 /* The queue is in order of age. A session that goes `ahead` passes all that have not waited long.
  */
 static void enqueue(struct session *s, uint64_t bytes, bool brief, bool ahead)
@@ -158,11 +167,12 @@ static void enqueue(struct session *s, uint64_t bytes, bool brief, bool ahead)
         metrics_add(&f->node->metrics[f->shard->id].request_memory_waits, 1);
     if (first == NULL)
         f->budget_moved_us = now_us;
-    f->budget_least_bytes = first == NULL ? bytes : smaller(bytes, f->budget_least_bytes);
     if (!q->granted && !q->overdraws)
         q->since_us = now_us;
     q->wanted_bytes = bytes;
     q->brief = brief;
+    f->budget_least_bytes =
+        smaller(needed_bytes(s), first == NULL ? UINT64_MAX : f->budget_least_bytes);
     struct list_node *root = &f->budget_waiters.root, *before = root->prev;
     while (before != root && since_of(before) + (ahead ? LONG_WAIT_US : 0) > q->since_us)
         before = before->prev;
@@ -267,7 +277,7 @@ static bool may_go_on(struct session *s, bool first, uint64_t now_us)
         return true;
     if (!first && PLANTED(budget_nobody_overtakes))
         return false;
-    if (fits(b, q->wanted_bytes, q->brief, metrics_read(&b->bytes[BUDGET_LOADED]))) {
+    if (fits(b, needed_bytes(s), q->brief, metrics_read(&b->bytes[BUDGET_LOADED]))) {
         large_slot_leave(overdraft, q->since_us);
         return true;
     }
@@ -295,7 +305,7 @@ void session_budget_wake(struct front *f)
         bool first = link == list_first(&f->budget_waiters);
         bool overtakes = !first || s->budget.since_us > f->budget_moved_us;
         if (!may_go_on(s, first, now_us)) {
-            f->budget_least_bytes = smaller(f->budget_least_bytes, s->budget.wanted_bytes);
+            f->budget_least_bytes = smaller(f->budget_least_bytes, needed_bytes(s));
             continue;
         }
         list_remove(link);
@@ -553,7 +563,8 @@ uint64_t session_budget_call(struct call *c, bool admitted, bool overdraws)
         if (!try_read(c))
             return c->front->budget_dropped_bytes;
     } else if (stats->reply_bytes > (admitted ? budget_room(b) : b->small_bytes)) {
-        return stats->reply_bytes;
+        if (!(c->command->flags & CMD_NODES) || !try_write(c, false))
+            return stats->reply_bytes;
     } else if ((!roomy && stats->reply_bytes > budget_reply_bytes(b)) || !try_write(c, roomy)) {
         return budget_limit(b);
     }

@@ -88,8 +88,8 @@ static void warn_of_limits(const struct server *server)
 {
 #define WARN(field, copies) \
     warn_of_limit(server, CONFIG_INDEX_##field, server->settings->field, copies)
-    WARN(query_buffer_bytes, 2);
-    WARN(proto_max_bulk_len, 2);
+    WARN(query_buffer_bytes, 4);
+    WARN(proto_max_bulk_len, 4);
     WARN(client_output_memory, 2);
     WARN(script_memory_max, 2);
     WARN(multi_bytes_max, 4);

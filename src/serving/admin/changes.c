@@ -22,7 +22,9 @@
 #define SHARE_BYTES_MIN 4096
 #define SHARE_BYTES_MAX (1u << 20)
 #define LEAN_BYTES      BUDGET_SMALL_BYTES
-#define ROUNDS_MAX      4       /* after the lean one, for a call that has found events */
+#define CLAIM_BYTES     (UINT64_C(3) * REPLY_BYTES) /* with its copies */
+#define MISSES_MAX      2                           /* then a lean round asks only one partition */
+#define ROUNDS_MAX      4       /* after the first one, for a call that has found events */
 #define ROUND_US        1000000 /* the longest that a leaderless partition delays a round */
 #define FILTERED_US     1000000 /* the longest that a call spends skipping filtered events */
 
@@ -172,7 +174,7 @@ static bool check_history(struct reading *x)
 
 /* Only one partition may exceed its share, so that a round stays small. It is the first one from
  * cursor->turn on with HISTORY_LARGE, or else the round's first. */
-static void parts_choose(struct reading *x)
+static void parts_choose(struct reading *x, uint32_t lean_bytes)
 {
     const struct changes_cursor *cursor = &x->cursor;
     struct changes_part *parts = x->round.parts, *alone = NULL;
@@ -196,6 +198,8 @@ static void parts_choose(struct reading *x)
                     .skips = cursor->skips}};
     }
     CHECK(count > 0);
+    if (x->lean && x->misses == MISSES_MAX)
+        count = 1;
     uint64_t events = (x->count - found_count(x)) / count,
              bytes = (REPLY_BYTES - x->rows.len) / count;
     bytes = bytes < SHARE_BYTES_MIN   ? SHARE_BYTES_MIN
@@ -203,7 +207,7 @@ static void parts_choose(struct reading *x)
                                       : bytes;
     for (unsigned i = 0; i < count; i++) {
         parts[i].ask.count = events > 0 ? (uint32_t)events : 1;
-        parts[i].ask.bytes = x->lean ? LEAN_BYTES / count : (uint32_t)bytes;
+        parts[i].ask.bytes = x->lean ? lean_bytes / count : (uint32_t)bytes;
     }
     (alone != NULL ? alone : parts)->ask.alone = !x->lean;
     x->round.count = count;
@@ -229,8 +233,18 @@ static void on_no_room(struct reading *x)
     }
 }
 
+static bool lacks_room(const struct reading *x)
+{
+    const struct budget *b = &x->front->node->large.budget;
+    uint64_t own = x->call->session->budget.reserved;
+    uint64_t taken =
+        metrics_read(&b->bytes[BUDGET_RESERVED]) + metrics_read(&b->bytes[BUDGET_LOADED]);
+    return budget_is_tight(b) && own + budget_free(b, taken) < CLAIM_BYTES;
+}
+
 /* A round claims room for a whole reply. Most polls find little or nothing, so a READ starts with a
- * lean round, which claims nothing and never waits. */
+ * lean round, which claims nothing and never waits. While a whole reply lacks room, later rounds
+ * are lean too, and claim a share of what is free. Only an event that exceeds that waits. */
 void changes_ask(struct reading *x)
 {
     if (!check_history(x))
@@ -239,14 +253,19 @@ void changes_ask(struct reading *x)
         on_no_room(x);
         return;
     }
-    x->lean = x->mode == HISTORY_EVENTS && x->rounds == 0;
-    if (!x->lean && x->mode != HISTORY_FROM_NOW &&
-        !session_budget_claim(x->call->session, REPLY_BYTES, on_room)) {
+    bool first = x->mode == HISTORY_EVENTS && x->rounds == 0;
+    x->misses = first ? 0 : x->misses;
+    x->lean = first || (x->mode == HISTORY_EVENTS && x->misses <= MISSES_MAX && lacks_room(x));
+    uint64_t share = first ? LEAN_BYTES : budget_share(&x->front->node->large.budget);
+    share = share < SHARE_BYTES_MAX ? share : SHARE_BYTES_MAX;
+    if (!first && x->mode != HISTORY_FROM_NOW &&
+        !session_budget_claim(x->call->session, x->lean ? x->rows.len + share : REPLY_BYTES,
+                              on_room)) {
         if (x->until_us != 0)
             changes_ask_in(x, ROUND_US);
         return;
     }
-    parts_choose(x);
+    parts_choose(x, (uint32_t)share);
     x->round.due_us = x->mode != HISTORY_EVENTS
                           ? 0
                           : front_now_us(x->front) + timing_wait_us(x->front->node, ROUND_US);
@@ -308,6 +327,9 @@ static void take_answers(struct reading *x)
         take_events(x, p->partition, &a);
     }
     answers_free(x);
+    x->misses = turned ? x->misses + 1 : 0;
+    if (x->lean && x->rows.len == 0) /* it must hold no room while it waits for more */
+        session_budget_reserve(x->call->session, 0);
 }
 
 /* Completes CHANGES BEGIN. FROM NOW needs all partitions in one incarnation, or the client's
@@ -362,8 +384,10 @@ static void read_on(struct reading *x)
     bool flush = take_flush(x), empty = !flush && found_count(x) == 0;
     bool blocks = empty && now_us < x->until_us && unblocked == BLOCKING_GOES_ON &&
                   !x->front->draining && !s->ops->ended(s->host);
-    bool may_go_on = empty ? blocks || x->lean || now_us - x->begin_us < FILTERED_US
-                           : !flush && !is_full(x) && x->rounds <= ROUNDS_MAX;
+    bool was_cut = x->lean && (x->rounds == 1 || x->misses > 0);
+    bool would_wait = x->misses > MISSES_MAX && lacks_room(x);
+    bool may_go_on = empty ? blocks || was_cut || now_us - x->begin_us < FILTERED_US
+                           : !flush && !is_full(x) && x->rounds <= ROUNDS_MAX && !would_wait;
     if (may_go_on && has_more(x))
         changes_ask_in(x, 0); /* yields to other clients */
     else if (blocks)

@@ -35,6 +35,7 @@ struct reading {
     bool polls, blocked;    /* counted in front.changes_pollers and blocked_clients, respectively */
     bool paced;             /* when the timer fires, poll_delay_us() still applies */
     bool lean;              /* the round takes only short events: see changes_ask() */
+    unsigned misses;        /* rounds in a row in which an event had no room */
     unsigned rounds;        /* rounds since all partitions were last asked */
     uint8_t *states;        /* enum history_state, for each partition of the cursor */
     uint32_t *incarnations; /* the incarnation that each partition reported */

@@ -146,8 +146,8 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
         return;
     case SERVE_BUSY:
         i->waited |= leader == asked; /* sticky: the last attempt may arrive after its deadline */
-        if (leader == asked)
-            i->lacked = result.len == 1 ? result.data[0] : SERVE_LACKS_NOTHING;
+        if (leader == asked && result.len == 1)
+            i->lacked = result.data[0];
         item_again(r, i, RETRY_US);
         return;
     case SERVE_REFUSED:

@@ -18,6 +18,7 @@
 #define GUESS_ROW_BYTES  256
 #define GUESS_ROWS_MAX   4096
 #define ROOM_GROWTH      16
+#define FREE_PART        4  /* of the free budget: so many rows fit with their copies */
 #define STEP_KEYS        16 /* after the values of all next keys were too long */
 #define RESTARTS_MAX     4
 
@@ -94,11 +95,31 @@ static uint64_t round_bytes(const struct scatter *s)
     return bytes;
 }
 
-static uint64_t room_guess(const struct scatter *s)
+static uint64_t room_guess(const struct scatter *s, uint64_t recent_bytes)
 {
     uint64_t rows = lower(lower(s->round_rows, s->rest.limit_rows), GUESS_ROWS_MAX);
     uint64_t bytes = lower(rows * parts_asked(s), GUESS_ROWS_MAX) * GUESS_ROW_BYTES;
-    return lower(bytes + stats_of(s)->reply_bytes * 3 / 2, room_bytes_max(s));
+    return lower(bytes + recent_bytes * 3 / 2, room_bytes_max(s));
+}
+
+/* This scan may be shorter than the recent ones. It tries that before it waits for their size. */
+static uint64_t room_first(const struct scatter *s)
+{
+    const struct budget *b = &s->call->node->large.budget;
+    uint64_t recent = stats_of(s)->reply_bytes, guess = room_guess(s, recent);
+    if (!budget_is_tight(b) ||
+        guess <= budget_free(b, metrics_read(&b->bytes[BUDGET_RESERVED])) / FREE_PART)
+        return guess;
+    return room_guess(s, lower(recent, budget_share(b)));
+}
+
+static void room_grow(struct scatter *s)
+{
+    uint64_t guess = room_guess(s, stats_of(s)->reply_bytes);
+    s->room_bytes =
+        guess > 2 * s->room_bytes ? guess : lower(s->room_bytes * ROOM_GROWTH, room_bytes_max(s));
+    if (s->rest.held_bytes + kept_bytes(s) == 0) /* unused room would only keep others out */
+        session_budget_reserve(s->call->session, round_bytes(s));
 }
 
 /* Whether the scan can find its next keys before it reads their values. */
@@ -130,7 +151,7 @@ static bool plan_retry(struct scatter *s)
         return true;
     s->wide_bytes = 0;
     if (s->room_bytes < room_bytes_max(s)) {
-        s->room_bytes = lower(s->room_bytes * ROOM_GROWTH, room_bytes_max(s));
+        room_grow(s);
     } else if (s->step == SCATTER_THEIR_VALUES) {
         s->step = SCATTER_NEXT_KEYS;
         s->next_keys = lower(s->next_keys / 2, STEP_KEYS);
@@ -494,7 +515,7 @@ void call_scan(struct call *c, const struct call_scan *scan, call_scan_fn *then)
         s->round_rows =
             has_home(c) ? HOME_ROUND_ROWS : rows / c->node->partitions * 2 + ROUND_ROWS_SPARE;
     }
-    s->room_bytes = room_guess(s);
+    s->room_bytes = room_first(s);
     start(s, c);
 }
 

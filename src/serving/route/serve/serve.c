@@ -124,7 +124,8 @@ void serve_block(struct serve_item *i, const struct machine_txn *holder)
     if (i->blocked_us == 0 || !machine_txn_same(holder, &i->holder))
         i->blocked_us = front_now_us(f);
     i->holder = *holder;
-    i->lacks = SERVE_LACKS_NOTHING;
+    if (holder->stamp != 0) /* only a conflict replaces the reason of an earlier wait */
+        i->lacks = SERVE_LACKS_NOTHING;
     i->state = ITEM_BLOCKED;
     list_push_back(&f->reach->blocked, &i->blocked);
     reach_busy(f->reach);
@@ -406,7 +407,8 @@ static inline void item_submit(struct serve_item *i, struct group *g,
         large && !group_claim_large(g, i->batch->due_us) ? ST_AGAIN : item_room(i, g, op, flags);
     if (large && st == ST_AGAIN) {
         serve_block(i, &nobody); /* it waits here, or its sender would resend all of it */
-        i->lacks = SERVE_LACKS_MEMORY;
+        bool tables_full = shard_pressure_status(i->batch->front->shard) == ST_AGAIN;
+        i->lacks = tables_full ? SERVE_LACKS_MEMORY : SERVE_LACKS_NOTHING;
         return;
     }
     if (st != 0) {

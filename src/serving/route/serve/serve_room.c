@@ -24,11 +24,15 @@ static bool holds_results(const struct serve_batch *b)
 }
 
 /* Builds without WIRE_FEATURE_REPAIR can't pause. Each SERVE_BUSY costs them a retry's delay, all
- * within one timeout. */
+ * within one timeout. Others pause only above their own small_bytes, which may exceed this node's.
+ */
 static uint64_t share_of(const struct serve_batch *b)
 {
     bool pauses = b->asker == 0 || (b->front->reach->features >> WIRE_FEATURE_REPAIR & 1);
-    return pauses ? budget_share(budget_of(b)) : OLD_SHARE_BYTES;
+    uint64_t share = budget_share(budget_of(b));
+    if (b->asker != 0 && share < BUDGET_SMALL_BYTES)
+        share = BUDGET_SMALL_BYTES;
+    return pauses ? share : OLD_SHARE_BYTES;
 }
 
 bool serve_has_share(const struct serve_batch *b)
