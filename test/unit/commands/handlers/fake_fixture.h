@@ -1,6 +1,7 @@
 /* What most tests of commands begin with: a node of one shard, or of three, and a client. */
 #pragma once
 
+#include "cluster/view/cluster_view.h" /* before `node`, which its parameters would shadow */
 #include "handlers/fake_expect.h"
 
 static struct fake_node *node;
