@@ -217,7 +217,8 @@ static int confirm(struct client *client, const struct backup_replace *r, const 
     if (r->options->dry_run)
         fprintf(r->options->json ? stderr : stdout, "%.*s\n", (int)text.len,
                 (const char *)text.data);
-    if (r->options->dry_run || keys == 0 || !isatty(STDIN_FILENO) || !isatty(STDOUT_FILENO))
+    bool is_seen = isatty(STDOUT_FILENO) || isatty(STDERR_FILENO);
+    if (r->options->dry_run || keys == 0 || !isatty(STDIN_FILENO) || !is_seen)
         return 0;
     utc_text(r->m->moment_ms, moment);
     buffer_printf(&text, ", and restores %" PRIu64 " as of %s.", r->keys, moment);

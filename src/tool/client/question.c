@@ -39,32 +39,35 @@ static struct slice read_line(struct buffer *line)
     return buffer_slice(line);
 }
 
-static bool ask_below_shell(void)
+static bool ask_below_shell(FILE *out)
 {
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
     BUFFER_AUTO struct buffer line = {0};
     if (poll(&input, 1, 0) > 0) {
-        puts("\nNothing was changed: lines that were typed before the question are not an answer.");
+        fputs(
+            "\nNothing was changed: lines that were typed before the question are not an answer.\n",
+            out);
         return false;
     }
-    fputs(PROMPT, stdout);
-    fflush(stdout);
+    fputs(PROMPT, out);
+    fflush(out);
     struct slice answer = trimmed(read_line(&line));
     if (judge(answer) == ANSWER_YES)
         return true;
     if (judge(answer) == ANSWER_NONE)
-        printf("\"%.*s\" is not an answer, and was not run. ", (int)answer.len,
-               (char *)answer.data);
-    puts("Nothing was changed.");
+        fprintf(out, "\"%.*s\" is not an answer, and was not run. ", (int)answer.len,
+                (char *)answer.data);
+    fputs("Nothing was changed.\n", out);
     return false;
 }
 
 bool question_confirm(const struct asker *asker, struct slice text)
 {
     struct slice line = {0};
-    printf("%.*s%s", (int)text.len, (char *)text.data, asker == NULL ? " " : "\n");
+    FILE *out = isatty(STDOUT_FILENO) ? stdout : stderr;
+    fprintf(out, "%.*s%s", (int)text.len, (char *)text.data, asker == NULL ? " " : "\n");
     if (asker == NULL)
-        return ask_below_shell();
+        return ask_below_shell(out);
     fflush(stdout);
     if (!asker->read(asker->ctx, PROMPT, &line))
         line.len = 0;

@@ -489,7 +489,7 @@ static const char *name_obstacle(const struct cluster *c, const struct cluster_n
             if (strcmp(name, c->options.name) == 0)
                 return "another node has this node's name: restart this one with another --node-id "
                        "and an empty data directory. It has no data yet";
-            text = "two other nodes have the same name: one of them needs another --node-id";
+            text = "two other nodes have the same name: torc status there says what to do";
         }
     }
     return text;
