@@ -22,6 +22,9 @@
 #define EXCESS_TICKS  15 /* a leader checks its limits twice a second */
 #define COPIES_MAX    2
 
+/* Two replicas commit at the pace of the link: values fill half of it; each SET has a GET. */
+#define FLOOR_PER_S (NARROW_PER_S / VALUE_BYTES)
+
 enum limit { LIMIT_ALLOWANCE, LIMIT_DISK, LIMIT_MEMORY, LIMITS };
 
 struct narrow {
@@ -188,6 +191,7 @@ static void run(struct world *w, struct workload_counts *ret_counts)
                                              .keys = KEYS,
                                              .value_bytes = VALUE_BYTES,
                                              .think_ms = THINK_MS,
+                                             .floor_per_s = FLOOR_PER_S,
                                              .begin = begin,
                                              .tick = tick,
                                              .verify = verify,

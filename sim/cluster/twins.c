@@ -278,7 +278,8 @@ static uint64_t run_once(struct world *w, const struct twins_case *c, bool slow,
     twin_wait_ms(t, COUNT_MS);
     uint64_t count = t->completed - before;
     world_trace(w, 0, "completed", {"requests", count}, {"with_dead", with_dead});
-    if (count * 100 < with_dead * PERCENT_MIN)
+    if (count * 100 < with_dead * PERCENT_MIN ||
+        (slow && count * 1000 < (uint64_t)c->floor_per_s * COUNT_MS))
         world_fail(w, "held_up",
                    "%u replicas: the others complete %" PRIu64
                    " requests with the party slow, and %" PRIu64 " with it dead",

@@ -8,7 +8,8 @@
  * Each of the other clients alternates SET and GET in the keyspace "t", one request at a time. It
  * stays in one partition, so a partition that has lost its majority holds up only its own clients.
  *
- *   held_up   with the party slow, the others complete less than 80 % as much as with it dead
+ *   held_up   with the party slow, the others complete less than 80 % as much as with it dead,
+ *             or less than the case's floor
  *   liveness  the cluster does not form, or completes nothing although each majority is alive
  *   stopped   a node ends by itself */
 #pragma once
@@ -35,6 +36,7 @@ struct twins_case {
     bool home;                  /* "t" has PARTITIONS 1 */
     unsigned keys, value_bytes; /* of each client; all keys are written before the fault */
     unsigned think_ms;          /* between a reply and the client's next request */
+    unsigned floor_per_s; /* requests with the party slow, also if none succeed with it dead */
     /* Only `begin` is required. It and `verify` may wait. */
     void (*configure)(struct twin *t); /* changes t->sim before the nodes start */
     void (*begin)(struct twin *t);     /* makes the party slow or dead */

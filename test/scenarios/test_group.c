@@ -3,6 +3,7 @@
 #include "group/group_barrier.h"
 #include "group/group_pins.h"
 #include "group/group_private.h"
+#include "group/group_repair.h"
 #include "group/groups_messages.h"
 #include "group_rig.h"
 
@@ -641,6 +642,121 @@ static void test_paced_snapshot(void **state)
     rig_end(&rig);
 }
 
+/* Nodes from `first` on begin slow snapshots of one index. Returns the leader of group 0. */
+static unsigned begin_slow_copies(unsigned nodes, unsigned first)
+{
+    rig_start(&rig, 14, nodes);
+    rig.often_flush = true;
+    rig.value_bytes = 5000;
+    rig_run(&rig, 1000000);
+    for (unsigned i = first; i <= nodes; i++)
+        process_die(rig.p[i], PROCESS_KILL);
+    for (unsigned i = 1; i < first; i++)
+        host_of(&rig, i)->on.groups->options.log_keep_bytes = 500;
+    rig_run(&rig, 5000000);
+    rig.loading = false;
+    rig_run(&rig, 10000000); /* all is flushed */
+    for (unsigned i = 1; i < first; i++) {
+        host_of(&rig, i)->on.groups->options.log_pool_bytes = 64 << 20;
+        host_of(&rig, i)->on.node->moves_given = true;
+        pace_set(&host_of(&rig, i)->on.node->moves, 1000, process_mono_us(rig.p[i]));
+    }
+    for (unsigned i = first; i <= nodes; i++)
+        assert_int_equal(process_start(rig.p[i]), 0);
+    rig_run(&rig, 5000000);
+    return leader_of(&rig, 0);
+}
+
+static void test_two_hold_the_same_entries(void **state)
+{
+    struct node *node = host_of(&rig, begin_slow_copies(5, 4))->on.node;
+    rig.loading = true;
+    rig_run(&rig, 5000000);
+    rig.loading = false;
+    rig_run(&rig, 3000000);
+    uint64_t kept = node->log_kept;
+    assert_true(kept > 0);
+    assert_int_equal(log_holds_sum(node->log_holds, 4).weight, kept);
+    assert_int_equal(log_holds_sum(node->log_holds, 5).weight, kept);
+    node->grow_bytes = kept / 2 / NODE_GROW_PART;
+    rig_run(&rig, 3000000);
+    assert_in_range(node->log_kept, 0, kept / 4);
+    rig_end(&rig);
+}
+
+static void test_spill_leaves_half(void **state)
+{
+    struct group *g = group_of(&rig, begin_slow_copies(3, 3), 0);
+    struct node *node = g->shard->node;
+    struct group_spilled s = {0};
+    rig.loading = true;
+    rig_run(&rig, 1000000);
+    group_pins_end(g);
+    group_pins_end(groups_find(g->of, 1));
+    assert_true(group_pins_spill(g, &s, 10, UINT32_MAX));
+    node->grow_bytes = 2 * s.kept.weight / NODE_GROW_PART; /* the limit is ten entries */
+    assert_true(group_pins_spill(g, &s, 4, UINT32_MAX));
+    assert_false(group_pins_spill(g, &s, 7, UINT32_MAX));
+    node->grow_bytes = UINT64_MAX;
+    node->large.memory_bytes = sizeof(struct group_log_entry) * 10 * 8;
+    assert_true(group_pins_spill(g, &s, 4, UINT32_MAX));
+    assert_false(group_pins_spill(g, &s, 7, UINT32_MAX));
+    group_pins_spill(g, &s, 0, 0);
+    rig_end(&rig);
+}
+
+/* Heartbeats alone overfill the link, so a chunk is queued for minutes while answers arrive. */
+static void test_queued_chunk_keeps_its_export(void **state)
+{
+    unsigned leader = begin_slow_copies(3, 3);
+    struct group_sending sending;
+    net_narrow(rig.net, leader, 3, 200);
+    for (unsigned i = 0; i < 200; i++) {
+        rig_run(&rig, 1000000);
+        assert_true(group_sending(group_of(&rig, leader, 0), rig.id[3][0], &sending));
+    }
+    rig_end(&rig);
+}
+
+static void test_outage_ends_the_rates(void **state)
+{
+    const struct group *g = group_of(&rig, begin_slow_copies(3, 3), 0);
+    struct group_copy copy;
+    rig_run(&rig, 12000000);
+    assert_true(group_copy(g, rig.id[3][0], &copy) && copy.copied_per_s > 0);
+    process_die(rig.p[3], PROCESS_KILL);
+    rig_run(&rig, 12000000);
+    assert_true(group_copy(g, rig.id[3][0], &copy));
+    assert_int_equal(copy.copied_per_s, 0);
+    rig_end(&rig);
+}
+
+/* A chunk takes 1.5 s. The link between the two followers carries nothing else. */
+static void test_repair_on_a_narrow_link(void **state)
+{
+    const uint64_t bytes_per_s = 700;
+    rig_start(&rig, 14, 3);
+    rig.often_flush = true;
+    rig.value_bytes = 5000;
+    rig_run(&rig, 3000000);
+    rig.loading = false;
+    rig_run(&rig, 10000000);
+    unsigned leader = leader_of(&rig, 0), donor = leader % 3 + 1, receiver = donor % 3 + 1;
+    if (leader_of(&rig, 1) != leader)
+        group_transfer(group_of(&rig, leader_of(&rig, 1), 1), rig.id[leader][1]);
+    rig_run(&rig, 1000000);
+    struct group *g = group_of(&rig, receiver, 0);
+    uint32_t generation = group_engine_partition(g)->generation;
+    struct group_sending sending;
+    net_narrow(rig.net, donor, receiver, bytes_per_s);
+    group_repair_begin(g, rig.id[donor][0], donor);
+    rig_run(&rig, 2000000);
+    assert_true(group_sending(group_of(&rig, donor, 0), rig.id[receiver][0], &sending));
+    rig_run(&rig, 2 * sending.total * 1000000 / bytes_per_s);
+    assert_int_not_equal(group_engine_partition(g)->generation, generation);
+    rig_end(&rig);
+}
+
 static int still_st;
 
 static void on_still(struct group_hold *h, int st)
@@ -745,6 +861,11 @@ int main(void)
         cmocka_unit_test(test_one_voter),
         cmocka_unit_test(test_slow_snapshot),
         cmocka_unit_test(test_paced_snapshot),
+        cmocka_unit_test(test_two_hold_the_same_entries),
+        cmocka_unit_test(test_spill_leaves_half),
+        cmocka_unit_test(test_queued_chunk_keeps_its_export),
+        cmocka_unit_test(test_outage_ends_the_rates),
+        cmocka_unit_test(test_repair_on_a_narrow_link),
         cmocka_unit_test(test_entry_time),
         cmocka_unit_test(test_lost_and_won),
         cmocka_unit_test(test_shrunk),

@@ -19,7 +19,7 @@
 
 #define SENDING_LEAST_US 1000000  /* a rate over less says nothing */
 #define RUNNING_MAX      8        /* exports of a shard whose receivers ask for chunks */
-#define RUNNING_US       2000000  /* since the last question */
+#define RUNNING_US       2000000  /* since the receiver was last heard */
 #define POLL_US          20000    /* while an export waits to open */
 #define FLUSH_WAIT_US    30000000 /* then a repair is refused, and asks another replica */
 #define IDLE_US          60000000
@@ -121,12 +121,22 @@ static struct group_export *export_create(struct group *g, uint64_t to, uint64_t
     return x;
 }
 
+/* The core does not ask again while a chunk is queued on the link, so any answer counts. */
+static uint64_t export_heard_us(const struct group_export *x)
+{
+    uint64_t match, heard_us;
+    if (x->repair_node != 0 || x->over || x->group->state != GROUP_RUNNING ||
+        raft_progress(x->group->raft, x->to, &match, &heard_us) != 0)
+        return x->used_us;
+    return heard_us > x->used_us ? heard_us : x->used_us;
+}
+
 static bool export_has_turn(const struct group *g)
 {
     unsigned running = 0;
     list_foreach (node, &g->of->exports) {
         const struct group_export *x = list_entry(node, struct group_export, open_link);
-        bool asked = x->wanted || g->shard->now_us < x->used_us + RUNNING_US;
+        bool asked = x->wanted || g->shard->now_us < export_heard_us(x) + RUNNING_US;
         running += asked && !x->over && !x->last;
     }
     return running < RUNNING_MAX || g->partition == g->shard->node->partitions;
@@ -389,7 +399,7 @@ void group_exports_pass(struct group *g)
 static bool export_idle(const struct group *g, const struct group_export *x)
 {
     uint64_t match, heard_us;
-    if (x->over || g->state != GROUP_RUNNING || g->shard->now_us - x->used_us >= IDLE_US)
+    if (x->over || g->state != GROUP_RUNNING || g->shard->now_us >= export_heard_us(x) + IDLE_US)
         return true;
     return x->repair_node == 0 && (raft_progress(g->raft, x->to, &match, &heard_us) != 0 ||
                                    match >= (x->begun ? x->index : x->floor));

@@ -1,8 +1,10 @@
 #include "group/group_pins.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/logger.h"
 #include "base/planted.h"
 #include "group/group_repair.h"
 #include "node/timing.h"
@@ -13,10 +15,12 @@
 #define HOLD_US          (60 * SECOND_US) /* the same while it installs, or waits for this node */
 #define REPORT_US        (2 * SECOND_US)  /* a repair without a report for so long is over */
 #define RATES_US         (10 * SECOND_US) /* over which rates are measured */
+#define STALE_US         (30 * SECOND_US) /* rates are forgotten if nothing is copied for so long */
 #define HELD_POOLS       2
 #define HURRY_PART       4  /* of the pool */
 #define MEMORY_PART      16 /* for the index of one pool */
 #define DISK_PART        2
+#define SPILL_PART       2 /* of the limits of disk and index */
 #define ATTEMPTS_AWAITED 2 /* by leader balancing */
 #define LEVEL_LOOKS      4 /* a follower that has what was committed so many looks ago is level */
 
@@ -24,8 +28,10 @@ struct group_pin {
     uint64_t follower; /* 0: the place is free */
     struct group_copy copy;
     bool catches_up, holds;
+    const char *dropped_by;   /* the limit whose overflow has ended its hold; NULL: none */
     uint64_t match, from;     /* it needs the entries above `from`; UINT64_MAX: none of this log */
     uint64_t moved_us;        /* its last progress */
+    uint64_t copied_us;       /* when it last took bytes */
     uint64_t rows_bytes;      /* of its copy, until it is level */
     uint64_t attempt_written; /* the group's `written` when that copy began */
     struct log_hold hold;
@@ -112,16 +118,24 @@ static void kept_set(struct node *node, struct group_kept *share, uint64_t weigh
 }
 
 /* The other half is for writing the kept entries forward. */
+static uint64_t disk_limit(const struct node *node)
+{
+    return scaled(metrics_read(&node->grow_bytes), NODE_GROW_PART, DISK_PART);
+}
+
+static uint64_t index_limit(const struct node *node)
+{
+    return HELD_POOLS * pool_entries(node);
+}
+
 static bool disk_overflows(const struct node *node)
 {
-    uint64_t most = scaled(metrics_read(&node->grow_bytes), NODE_GROW_PART, DISK_PART);
-    return metrics_read(&node->log_kept) >= most && !PLANTED(pin_ignores_disk);
+    return metrics_read(&node->log_kept) >= disk_limit(node) && !PLANTED(pin_ignores_disk);
 }
 
 static bool index_overflows(const struct node *node)
 {
-    return metrics_read(&node->log_kept_entries) > HELD_POOLS * pool_entries(node) &&
-           !PLANTED(pin_ignores_index);
+    return metrics_read(&node->log_kept_entries) > index_limit(node) && !PLANTED(pin_ignores_index);
 }
 
 /* A replica that holds less than its own copy does not pay for the others on its node. */
@@ -135,13 +149,24 @@ static bool is_allowed(const struct group *g, const struct log_hold *hold)
            PLANTED(pin_unbounded);
 }
 
-/* At the first look of an overflow, all groups drop what no follower holds. That may be enough. */
+/* At the first look of an overflow, all groups drop what no follower holds. That may be enough.
+ * A dropped pin is not charged, so another node that holds the same entries is the next to lose. */
+static void drop_on_overflow(const struct node *node, struct group_pins *ps)
+{
+    bool by_entries = index_overflows(node);
+    ps->overflows = by_entries || disk_overflows(node) ? ps->overflows + 1 : 0;
+    uint64_t loser = ps->overflows > 1 ? log_holds_most(node->log_holds, by_entries) : 0;
+    for (struct group_pin *pin = ps->list; pin < ps->list + RAFT_MEMBERS_MAX; pin++) {
+        if (ps->overflows == 0)
+            pin->dropped_by = NULL;
+        else if (loser != 0 && (pin->hold.node == loser || PLANTED(pin_drops_all)))
+            pin->dropped_by = by_entries ? "index" : "disk";
+    }
+}
+
 static bool pin_may_hold(const struct group *g, const struct group_pin *pin)
 {
-    const struct node *node = g->shard->node;
-    bool by_entries = index_overflows(node);
-    if (g->rare->pins->overflows > 1 && (by_entries || disk_overflows(node)) &&
-        (log_holds_most(node->log_holds, by_entries) == pin->hold.node || PLANTED(pin_drops_all)))
+    if (pin->dropped_by != NULL)
         return false;
     return g->of->options.log_pool_bytes != 0 ? is_allowed(g, &pin->hold) : pin->copy.moves;
 }
@@ -154,6 +179,10 @@ bool group_pins_spill(struct group *g, struct group_spilled *s, uint64_t entries
     kept_set(node, &s->kept, weight, entries);
     log_holds_set(node->log_holds, &s->hold,
                   (struct log_hold){LOG_HOLDS_SELF, weight, entries, rows_bytes});
+    struct log_hold own = log_holds_sum(node->log_holds, LOG_HOLDS_SELF);
+    if (own.weight >= disk_limit(node) / SPILL_PART ||
+        own.entries >= index_limit(node) / SPILL_PART)
+        return false;
     return !disk_overflows(node) && !index_overflows(node) && is_allowed(g, &s->hold);
 }
 
@@ -220,6 +249,7 @@ static void pin_attempt(struct group *g, struct group_pin *pin, uint32_t attempt
 {
     pin->copy.attempt = attempt;
     pin->copy.sent = 0;
+    pin->dropped_by = NULL;
     pin->moved_us = g->shard->now_us;
     pin->catches_up = true;
     pin->attempt_written = g->rare->pins->written;
@@ -276,8 +306,10 @@ static uint64_t pin_progress(struct group *g, struct group_pin *pin, uint64_t ma
 }
 
 /* The time in which a copy waits to begin, or is installed, says nothing about its rate. On a
- * narrow link progress comes in rare steps, so a measurement lasts until it has one. */
-static void pin_measure(const struct group *g, struct group_pin *pin, uint64_t copied)
+ * narrow link progress comes in rare steps, so a measurement lasts until it has one. An outage
+ * or a standstill discards the measurement and the rates. */
+static void pin_measure(const struct group *g, struct group_pin *pin, uint64_t copied,
+                        uint64_t heard_us)
 {
     struct group_copy *c = &pin->copy;
     struct pin_sample *s = &pin->sample;
@@ -287,10 +319,14 @@ static void pin_measure(const struct group *g, struct group_pin *pin, uint64_t c
         s->copied += copied;
         s->written += ps->written - ps->look_written;
     }
-    if (pin->catches_up && (s->us < RATES_US || s->copied == 0))
+    if (copied > 0)
+        pin->copied_us = g->shard->now_us;
+    bool measures =
+        pin->catches_up && g->shard->now_us < least(heard_us + RATES_US, pin->copied_us + STALE_US);
+    if (measures && (s->us < RATES_US || s->copied == 0))
         return;
-    c->copied_per_s = pin->catches_up ? scaled(s->copied, SECOND_US, s->us) : 0;
-    c->written_per_s = pin->catches_up ? scaled(s->written, SECOND_US, s->us) : 0;
+    c->copied_per_s = measures ? scaled(s->copied, SECOND_US, s->us) : 0;
+    c->written_per_s = measures ? scaled(s->written, SECOND_US, s->us) : 0;
     *s = (struct pin_sample){0};
 }
 
@@ -324,6 +360,7 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     /* A follower that only answers late lacks little. */
     if (!copies && (match >= ps->commits[0] || (c->moves && match >= keep_floor(g, g->commit)))) {
         pin->catches_up = false;
+        pin->dropped_by = match >= ps->flushed ? NULL : pin->dropped_by;
         pin->rows_bytes = c->attempt = 0;
     } else if (copies || (done > 0 && match < ps->flushed && pooled_weight(g, ps) > 0)) {
         pin->catches_up = true;
@@ -332,7 +369,7 @@ static void pin_look(struct group *g, struct group_pins *ps, struct group_pin *p
     pin->holds = (c->moves || stalls) && pin->from != UINT64_MAX;
     if (PLANTED(pin_ends_early) && c->sent > c->total / 2)
         pin->from = UINT64_MAX;
-    pin_measure(g, pin, done);
+    pin_measure(g, pin, done, heard_us);
 }
 
 void group_pins_wrote(struct group *g, uint64_t bytes)
@@ -444,6 +481,14 @@ uint64_t group_pins_held(const struct group *g)
     return held;
 }
 
+static void report_loss(const struct group *g, const struct group_pin *pin)
+{
+    const char *limit = node_disk_short(g->shard->node) ? "disk" : pin->dropped_by;
+    log_event(LOG_WARNING, "kept_log_dropped", "partition=%u node=%" PRIu64 " limit=%s do=%s",
+              g->partition, pin->hold.node, limit != NULL ? limit : "log-bytes-max",
+              "nothing: that node gets a new snapshot. If this repeats, see torc status");
+}
+
 /* Updates the group's shares of what the node keeps, and of what each follower's node holds. */
 static void charge(struct group *g, struct group_pins *ps)
 {
@@ -453,8 +498,10 @@ static void charge(struct group *g, struct group_pins *ps)
     kept_set(node, &ps->kept, weight, entries);
     for (struct group_pin *pin = ps->list; pin < ps->list + RAFT_MEMBERS_MAX; pin++) {
         struct log_hold hold = {.node = pin->hold.node};
+        if (pin->holds && pin->catches_up && pin->from < base)
+            report_loss(g, pin);
         pin->holds &= pin->from >= base;
-        if (pin->holds && entries != 0) {
+        if (pin->holds && pin->dropped_by == NULL && entries != 0) {
             hold.entries = less(ps->flushed, pin->from);
             hold.weight = scaled(weight, hold.entries, entries);
             hold.rows_bytes = pin->rows_bytes;
@@ -471,13 +518,13 @@ uint64_t group_pins_overflow(struct group *g)
     if (ps == NULL)
         return 0;
     charge(g, ps);
-    ps->overflows = disk_overflows(node) || index_overflows(node) ? ps->overflows + 1 : 0;
+    drop_on_overflow(node, ps);
     if (ps->kept.weight == 0 ||
         (ps->overflows == 0 && metrics_read(&node->log_kept) <= g->of->options.log_pool_bytes))
         return 0;
     /* A new leader keeps all for a silent follower, which probably has the earlier terms. */
     uint64_t base = g->log.state.base_index, index = ps->flushed;
-    while (index > base && group_log_term(&g->log, index) == ps->term)
+    while (ps->overflows <= 1 && index > base && group_log_term(&g->log, index) == ps->term)
         index--;
     index = keep_floor(g, index);
     return least(index > base ? index : keep_floor(g, ps->flushed), group_pins_held(g));

@@ -13,7 +13,8 @@
  * - The followers on one node hold twice the pool plus the size of their copies. That is enough if
  *   they copy faster than clients write. Slower ones start again.
  * - The kept log takes half of the space that is left before -DISKFULL, and its index an eighth of
- *   the memory. Beyond either, the node that holds most loses its entries.
+ *   the memory, up to 8.4 million entries. Beyond either, the node that holds most loses its
+ *   entries. What this node's damaged replicas keep can't be dropped, so they get half of each.
  *
  * All amounts are **weights**: an entry counts more than its bytes, so that the entries of a full
  * pool need no more than a sixteenth of the node's memory for their index. */

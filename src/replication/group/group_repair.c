@@ -10,7 +10,8 @@
 #include "node/timing.h"
 
 #define COPIES_MAX     16       /* of a shard; a blocked replica does not wait for a place */
-#define ASK_AGAIN_US   400000   /* without an answer */
+#define ASK_AGAIN_US   400000   /* without an answer, at the earliest */
+#define ASK_LATEST_US  4000000  /* below SILENCE_US */
 #define SILENCE_US     5000000  /* then the donor is given up */
 #define RETRY_US       1000000  /* after a failure of the donor */
 #define RETRY_LOCAL_US 30000000 /* after one of this node, such as a full disk */
@@ -38,6 +39,9 @@ struct group_repair {
     uint64_t floor, index; /* A and S; index 0: not known yet */
     uint64_t offset, total;
     uint64_t began_us, asked_us, heard_us;
+    uint64_t unanswered_us; /* when the oldest open question was asked; 0: there is none */
+    uint64_t patience_us;   /* from a question to its repeat */
+    uint64_t slack_us; /* added to SILENCE_US on a slow link, so that a repeat can be answered */
     struct engine_install *rows;
     int st; /* of its last step */
     bool last, yields;
@@ -133,10 +137,21 @@ static void tell_leader(struct group_repair *x, enum repair_step step)
     tell(x, step, raft_leader(x->group->raft), group_leader_node(x->group));
 }
 
+/* Each repeat makes the donor send the chunk again, which would flood a narrow link. */
+static void back_off(struct group_repair *x, uint64_t waited_us)
+{
+    uint64_t us = 2 * waited_us;
+    x->patience_us = us < ASK_AGAIN_US ? ASK_AGAIN_US : us < ASK_LATEST_US ? us : ASK_LATEST_US;
+}
+
 static void ask(struct group_repair *x)
 {
     x->phase = ASKS;
     x->asked_us = x->group->shard->now_us;
+    if (x->unanswered_us != 0)
+        back_off(x, x->patience_us);
+    else
+        x->unanswered_us = x->asked_us;
     tell(x, REPAIR_WANT, x->donor, x->donor_node);
 }
 
@@ -196,6 +211,8 @@ void group_repair_begin(struct group *g, uint64_t donor, uint64_t donor_node)
     x->stream = g->shard->env->ops->random(g->shard->env) | 1;
     x->floor = PLANTED(repair_takes_older_rows) ? 0 : g->applied;
     x->began_us = x->heard_us = g->shard->now_us;
+    x->unanswered_us = x->slack_us = 0;
+    x->patience_us = ASK_AGAIN_US;
     ask(x);
     tell_leader(x, REPAIR_REPORT);
 }
@@ -234,6 +251,11 @@ static void donor_heard(struct group *g, const struct raft_message *m)
     if (x == NULL || x->phase != ASKS || m->from != x->donor || r->stream != x->stream)
         return;
     x->heard_us = g->shard->now_us;
+    if (x->unanswered_us != 0 && (r->step == REPAIR_WAIT || r->offset == x->offset)) {
+        back_off(x, x->heard_us - x->unanswered_us);
+        x->slack_us = x->patience_us - ASK_AGAIN_US;
+        x->unanswered_us = 0;
+    }
     if (r->step == REPAIR_REFUSED)
         copy_fail(x, "the other replica can't send its rows", 0);
     else if (r->step != REPAIR_WAIT && r->offset == x->offset)
@@ -405,9 +427,9 @@ void group_repair_upkeep(struct group *g)
         return;
     x->rests = false;
     x->blocked &= g->applied == x->paused_applied;
-    if (x->phase == ASKS && now_us >= x->heard_us + timing_wait_us(node, SILENCE_US))
+    if (x->phase == ASKS && now_us >= x->heard_us + timing_wait_us(node, SILENCE_US) + x->slack_us)
         copy_fail(x, "the other replica does not answer", 0);
-    else if (x->phase == ASKS && now_us >= x->asked_us + ASK_AGAIN_US)
+    else if (x->phase == ASKS && now_us >= x->asked_us + x->patience_us)
         ask(x);
     if (x->phase != IDLE)
         tell_leader(x, REPAIR_REPORT);
