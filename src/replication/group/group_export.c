@@ -73,7 +73,10 @@ static void export_read(struct engine_export *rows, int st, struct slice data, b
     x->st = st;
     if (st == 0 && !x->begun)
         export_begun(x);
-    if (st == ST_CORRUPT && !group_damage_marked(x->group, x->generation))
+    /* A healed replica can't read its watermark until the damaged file is gone. A new mark would
+     * keep that file, so the repair is only refused. The tier reports new damage itself. */
+    bool refuses = x->repair_node != 0 && engine_export_index(rows) == 0;
+    if (st == ST_CORRUPT && !refuses && !group_damage_marked(x->group, x->generation))
         group_stop(x->group, st, "a row can't be read for a snapshot");
     if (x->st == 0) {
         x->offset = engine_export_offset(rows) - data.len;
