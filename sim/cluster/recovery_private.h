@@ -46,6 +46,7 @@ struct run {
     uint64_t ticks, commit[PLACES][LAG_TICKS];
     struct copies copies[NODES_MAX + 1][PLACES];
     unsigned copies_max;
+    unsigned power_cuts;
     uint64_t calm_ms; /* when the last fault ended; 0: faults go on */
     uint64_t level_ms, level_acked;
     char why[160];

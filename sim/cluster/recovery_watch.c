@@ -8,6 +8,9 @@
 #define LEVEL_MS    8000 /* how long all replicas must stay level */
 #define HOME_BYTES  ((uint64_t)RECOVERY_HOME_KEYS * RECOVERY_WRITE_BYTES)
 #define UNSERVED_MS 10000
+/* What Raft accepts into memory without applying it. A restart empties that memory, so a damaged
+ * replica at its limit then accepts as much again. */
+#define WINDOW_BYTES (UINT64_C(64) << 10)
 
 void recovery_fail(struct run *r, const char *checker, const char *why)
 {
@@ -97,9 +100,10 @@ void recovery_tick(struct world_event *event)
         if (r->moves)
             check_whole_copy(r, place);
     }
+    uint64_t kept_max = r->sim.log_bytes_max / 8 * 5 + HOME_BYTES + r->power_cuts * WINDOW_BYTES;
     for (unsigned node = 1; node <= r->scene->nodes; node++) {
         const struct cluster_host *h = cluster_sim_life(&r->sim, node);
-        if (h != NULL && h->node->log_kept > r->sim.log_bytes_max / 8 * 5 + HOME_BYTES)
+        if (h != NULL && h->node->log_kept > kept_max)
             recovery_fail(r, "kept",
                           LACKS(r, "node %u keeps %" PRIu64 " bytes of log for others", node,
                                 h->node->log_kept));

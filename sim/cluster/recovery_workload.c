@@ -17,8 +17,8 @@
 
 #define LOG_BYTES_MAX (1 << 20)
 #define SLOW_PER_S    16 /* writes of the home; a copy moves 64 values a second */
-#define FAST_PER_S    56
-#define ABSENT_PER_S  128   /* while a node is away */
+#define FAST_PER_S    128
+#define NEAR_PER_S    56    /* just below the rate of a copy */
 #define PATIENCE_MS   90000 /* of each wait for a condition */
 #define STANDSTILL_MS 10000 /* a leader has noticed by then that a follower makes no progress */
 #define COPIES_MAX    2
@@ -206,6 +206,7 @@ static void crash(struct run *r)
         for (unsigned i = 1; i <= r->scene->nodes; i++)
             if (all || i == one)
                 process_die(r->sim.p[i], PROCESS_POWERCUT);
+        r->power_cuts++;
         wait_ms(r, draw(r, 500));
         all_return(r);
     }
@@ -259,7 +260,7 @@ static void play_restart(struct run *r)
 static void be_absent(struct run *r)
 {
     unsigned per_s = r->per_s;
-    pace(r, ABSENT_PER_S);
+    pace(r, FAST_PER_S);
     leave(r, r->node[1]);
     wait_ms(r, STANDSTILL_MS);
     uint64_t since_ms = now_ms(r), acked = recovery_writers_acked(r->writers);
@@ -555,7 +556,9 @@ static void prepare(struct run *r, bool quorum)
     order(r, "KEYSPACE CREATE s\r\n");
     if (quorum)
         order(r, "KEYSPACE CREATE q MODE quorum\r\n");
-    pace(r, draw(r, 2) == 0 ? SLOW_PER_S : FAST_PER_S);
+    /* Writers that outpace a repair which starts again fill its log, and then wait for it. */
+    bool repeats = r->scene->crashes && r->scene->damaged > 0;
+    pace(r, draw(r, 2) == 0 ? SLOW_PER_S : repeats ? NEAR_PER_S : FAST_PER_S);
     wait_until(r, "liveness", unfilled);
     wait_ms(r, 1000 + draw(r, 2000));
 }
