@@ -389,8 +389,10 @@ static void spill(struct group *g, struct group_repair *x)
         pauses || g->applied < backlog_end(g, x) ? group_log_last(&g->log) - g->applied : 0;
     bool room = group_pins_spill(g, &x->spilled, entries, x->total);
     /* The copy can't end without the entries up to S, nor before a leader has committed one of its
-     * own. */
-    bool needed = g->commit < x->index || group_log_term(&g->log, g->commit) != raft_term(g->raft);
+     * own. Only a whole copy takes them beyond the limit, or each failed one would add to the log.
+     */
+    bool needed = (x->last && g->commit < x->index) ||
+                  group_log_term(&g->log, g->commit) != raft_term(g->raft);
     if (pauses && (needed || room))
         x->paused_commit = g->commit;
     if (entries != 0 && !PLANTED(repair_stops_acknowledging))
