@@ -17,10 +17,10 @@
 
 #define PAUSE_US        2000 /* before another try, times the tries so far */
 #define STALE_TRIES_MAX 5    /* under a seal, further tries do not lengthen the pause */
-#define NO_ROOM_TEXT                   \
-    BLOCKING_NO_TXN_ROOM_TEXT          \
-        "for all of cluster-timeout: " \
-        "nothing was carried out; send fewer large ones at a time, or raise the node's memory"
+#define NO_ROOM_TEXT               \
+    BLOCKING_NO_TXN_ROOM_TEXT      \
+    "for all of cluster-timeout: " \
+    "nothing was carried out; send fewer large ones at a time, or raise the node's memory"
 
 void txn_settle(struct txn *t, enum txn_outcome outcome)
 {
