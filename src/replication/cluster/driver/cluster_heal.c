@@ -202,9 +202,9 @@ static bool is_in_doubt(const struct shard *s, unsigned place, uint64_t node)
 uint64_t cluster_heal_keeper(const struct shard *s, unsigned place, const struct ring_set *to)
 {
     CHECK(place < s->node->places);
-    bool any_damaged = false, quorum = cluster_view_quorum(s->view, place);
-    if ((PLANTED(move_drops_whole_copy) && !quorum) ||
-        (PLANTED(quorum_move_drops_whole_copy) && quorum))
+    bool any_damaged = false;
+    if ((PLANTED(move_drops_whole_copy) && !cluster_view_quorum(s->view, place)) ||
+        (PLANTED(quorum_move_drops_whole_copy) && cluster_view_quorum(s->view, place)))
         return 0;
     for (unsigned i = 0; i < to->count; i++) {
         uint64_t node = to->list[i].node;
