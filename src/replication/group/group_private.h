@@ -553,8 +553,8 @@ void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offs
 void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t index,
                        uint64_t index_term, const struct raft_config *config);
 void group_rows_replaced(struct group *g, uint64_t index);
-/* The pause after this node has failed to store a copy. The next may fail too, and slows writers.
- */
+/* The pause after this node has failed to store a copy. The next may fail too, and makes the
+ * leader keep more log. */
 uint64_t group_rows_pause_us(const struct group *g, uint64_t began_us);
 
 void group_snapshot_store(struct group *g, uint64_t from, const struct raft_snapshot_chunk *chunk);
