@@ -16,6 +16,7 @@
 #include <rocksdb/table.h>
 
 #include "rocks/rocks_errors.h"
+#include "rocks/rocks_options.h"
 #include "rocks/rocks_purge.h"
 
 extern "C" {
@@ -46,6 +47,7 @@ constexpr unsigned FAILURES_MAX = 16; /* of compactions, until a file is taken a
 constexpr unsigned FAILURES_WIDE = 3; /* until a hole that no survey finds spans the whole table */
 constexpr uint64_t WIDE = UINT64_MAX; /* the offset of such a hole */
 constexpr unsigned META = UINT16_MAX; /* what meta rows have in place of a partition */
+constexpr size_t NAME_DIGITS = 6;     /* of a file's number, at least */
 constexpr char ROWS_END[] = "\xff\xfe";
 /* An incident covers the files that exist at its start. The disk is failing after three in a row.
  */
@@ -227,6 +229,19 @@ void count_incident(uint64_t number, const std::vector<table> &tables)
         h->incident_file = std::max({h->incident_file, t.file_number, number});
 }
 
+/* Has a compacted file deleted, and returns whether it is gone. If its last user was a read or an
+ * ingest, RocksDB would keep it until the next compaction, and an idle node has none. */
+bool delete_obsolete(uint64_t number)
+{
+    std::string name = std::to_string(number);
+    name.insert(0, NAME_DIGITS - std::min(NAME_DIGITS, name.size()), '0');
+    if (access((h->dir + name + ".sst").c_str(), F_OK) != 0 &&
+        access((h->dir + name + ".blob").c_str(), F_OK) != 0)
+        return true;
+    rocks_delete_obsolete_files(h->db);
+    return false;
+}
+
 /* Takes the file's next step. Returns whether a compaction would fail on it again. */
 bool heal(uint64_t number)
 {
@@ -243,7 +258,11 @@ bool heal(uint64_t number)
     if (!std::exchange(f.counted, true))
         count_incident(number, tables);
     if (!blob && t == tables.end()) {
-        h->files.erase(number);
+        held.unlock();
+        bool gone = delete_obsolete(number);
+        held.lock();
+        if (gone)
+            h->files.erase(number);
         return false;
     }
     bool surveyed = std::exchange(f.surveyed, true), met = f.met;

@@ -5,7 +5,7 @@
  *   2. These are marked (store/tier_damage.h), until the cluster has replaced their rows here.
  *   3. Once no snapshot is older than that, the hole is dead, and compactions read it as empty.
  *      Other readers never do, and the file is never changed: checkpoints may share it.
- *   4. The file is compacted away.
+ *   4. The file is compacted away, and deleted.
  *
  * Meanwhile the tier takes writes. If a compaction meets a hole that is not dead, compactions
  * pause. If they fail on damage that can't heal, such as in meta rows, RocksDB refuses

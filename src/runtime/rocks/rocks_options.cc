@@ -42,6 +42,17 @@ bool rocks_recovery_enables_deletions(void)
     return ROCKSDB_MAJOR < 9;
 }
 
+void rocks_delete_obsolete_files(rocksdb_t *db)
+{
+    if (!db->rep->DisableFileDeletions().ok())
+        return;
+#if ROCKSDB_MAJOR < 9
+    db->rep->EnableFileDeletions(false).PermitUncheckedError();
+#else
+    db->rep->EnableFileDeletions().PermitUncheckedError();
+#endif
+}
+
 rocksdb_cache_t *rocks_cache_create(size_t bytes)
 {
     return new rocksdb_cache_t{rocksdb::NewLRUCache(bytes, -1, false, FILTERS_AND_INDEXES)};

@@ -18,6 +18,8 @@ bool rocks_recovers(rocksdb_t *db);
 /* Whether the recovery from a failed manifest expects file deletions to be disabled, and enables
  * them. Later versions would leave them disabled. */
 bool rocks_recovery_enables_deletions(void);
+/* Deletes the files that nothing uses any more, unless a checkpoint is being taken. */
+void rocks_delete_obsolete_files(rocksdb_t *db);
 
 /* Creates the block cache. Filter and index blocks have priority over data blocks: each read needs
  * several of them, but only one row. */
