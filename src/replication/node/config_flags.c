@@ -221,6 +221,9 @@ static int parse_line(struct redis_flags *redis, struct settings *s, struct argu
     add_word(&words, config_redis_takes_words(index) ? slice_word(&value) : value);
     while (config_redis_takes_words(index) && value.len > 0)
         add_word(&words, slice_word(&value));
+    const char *new_name = flag_is(flag, "rename-command") ? take_value(a, true) : NULL;
+    if (new_name != NULL) /* it may look like a subcommand */
+        add_word(&words, slice_str(new_name));
     while (has_more(a))
         add_word(&words, slice_str(take_value(a, true)));
     return config_redis_line(&redis->lines, s, flag->where, (const struct slice *)words.data,

@@ -114,6 +114,7 @@ static void test_settings_keep_their_meaning(void **state)
     expect("--password=a 'b", "password", "a 'b", NULL);
     expect("-c|bind h|--appendonly|-password|p", "password", "p", NULL);
     expect("-cluster-enabled|-join|h:1", "join", "h:1", NULL);
+    expect("--rename-command|KEYS|server", "disabled-commands", "KEYS", "rename-command");
     expect("--bind|h:1|server", "address", "h", NULL);
 }
 
