@@ -233,9 +233,11 @@ static int put_string(struct lane *lane, const struct backup_item *item, struct 
     if (r->options->only.missing)
         return sink_put_missing(lane->sink, &write, &mark, failure);
     uint64_t part_bytes = backup_target_part_bytes(&r->target, item->key);
+    const struct backup_limit *limit = &r->plan->kind.limit;
+    bool evicts = limit->bytes != 0 && strcmp(limit->policy, "noeviction") != 0;
     return item->value.len <= part_bytes
                ? sink_put(lane->sink, &write, &mark, failure)
-               : sink_put_parts(lane->sink, &write, part_bytes, &mark, failure);
+               : sink_put_parts(lane->sink, &write, part_bytes, evicts, &mark, failure);
 }
 
 /* Returns how far the local clock is ahead of the target's, or 0 if unknown. A row is left out only

@@ -317,9 +317,10 @@ static int delete_key(struct sink *s, struct slice key, struct failure *failure)
     return st;
 }
 
-int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_bytes,
+int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_bytes, bool evicts,
                    const struct sink_mark *mark, struct failure *failure)
 {
+    char number[24];
     const struct slice value = write->value;
     struct sink_write first = *write;
     CHECK(s->predict == NULL);
@@ -331,15 +332,24 @@ int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_b
     for (size_t at = part_bytes; st == 0 && at < value.len; at += part_bytes) {
         REPLY_AUTO struct resp_reply length = {0};
         size_t len = value.len - at < part_bytes ? value.len - at : part_bytes;
-        const struct slice argv[] = {slice_str("APPEND"), write->key,
-                                     slice_make(value.data + at, len)};
-        st = client_call(s->client, ARRAY_SIZE(argv), argv, failure, &length);
+        snprintf(number, sizeof(number), "%zu", at);
+        const struct slice part = slice_make(value.data + at, len);
+        const struct slice append[] = {slice_str("APPEND"), write->key, part};
+        const struct slice set[] = {slice_str("SETRANGE"), write->key, slice_str(number), part};
+        st = evicts ? client_call(s->client, ARRAY_SIZE(append), append, failure, &length)
+                    : client_call(s->client, ARRAY_SIZE(set), set, failure, &length);
         if (st == 0 && length.type == RESP_REPLY_ERROR)
             s->ops->refused(s->ctx, mark, resp_reply_text(&length));
         if (st == 0 && length.integer != (int64_t)(at + len))
             return delete_key(s, write->key, failure);
     }
-    return st;
+    if (st < 0 || evicts || write->expires_at_ms == 0)
+        return st;
+    /* SETRANGE has created the key again if it had expired. */
+    snprintf(number, sizeof(number), "%" PRId64, write->expires_at_ms);
+    const struct slice expire[] = {slice_str("PEXPIREAT"), write->key, slice_str(number)};
+    st = sink_command(s, ARRAY_SIZE(expire), expire, false, mark, failure);
+    return st == 0 ? sink_finish(s, failure) : st;
 }
 
 void sink_abandon_key(struct sink *s, struct slice key)

@@ -56,11 +56,12 @@ int sink_put(struct sink *sink, const struct sink_write *write, const struct sin
              struct failure *failure);
 /* Whether writes so far have shown that the client's current keyspace has SIBLINGS. */
 bool sink_adds_siblings(const struct sink *sink);
-/* As sink_put(), for a value that is too long for one command: SET, and APPEND for each further
- * part. Others may read it half written. If a part is refused, or the key is evicted or expires
- * between two parts, it is deleted. */
+/* As sink_put(), for a value that is too long for one command: SET, and SETRANGE for each
+ * further part. Where the server `evicts`, that is APPEND, whose reply shows a lost key. Others may
+ * read it half written. If a part is refused, or the key is evicted or expires between two parts,
+ * it is deleted. */
 int sink_put_parts(struct sink *sink, const struct sink_write *write, size_t part_bytes,
-                   const struct sink_mark *mark, struct failure *failure);
+                   bool evicts, const struct sink_mark *mark, struct failure *failure);
 /* As sink_put(), but atomically leaves an existing key and its TTL alone. Only for strong
  * keyspaces, and not for ttl_ms. */
 int sink_put_missing(struct sink *sink, const struct sink_write *write,

@@ -1,5 +1,7 @@
 #include "transfer/follow/evictions.h"
 
+#include <stdio.h>
+
 #include "base/check.h"
 #include "client/fields.h"
 #include "client/keyspaces.h"
@@ -69,16 +71,19 @@ int evictions_check(struct evictions *e, struct applier *applier, int database,
         st = e->is_cache && !e->has_exceeded ? measure(e, applier, database, name, failure) : 0;
     } while (st == ST_NOTFOUND && moment == EVICTIONS_END && retry_wait(&retry, failure) == 0);
     e->has_exceeded &= moment != EVICTIONS_BEGIN;
-    const char *outcome = st == ST_DENIED
-                              ? "they may be wrong (Torc refuses KEYSPACE INFO, which would tell)"
-                              : "they may be wrong";
+    if (st == ST_DENIED && e->has_built && moment == EVICTIONS_END)
+        fprintf(stderr,
+                "torc: keys may be wrong if keyspace %s has evicted during the move. This user may "
+                "not run KEYSPACE INFO, which would tell: check with `torc import --verify`.\n",
+                name);
+    const char *outcome = "they may be wrong";
     if (e->has_built && e->has_exceeded && strstr(policy, "allkeys") != NULL) {
         REPLY_AUTO struct resp_reply reply = {0};
         const struct slice flush = slice_str("FLUSHDB");
         if (applier_call(applier, database, 1, &flush, failure, &reply) == 0)
             outcome = "it was flushed";
     }
-    if (e->has_built && (e->has_exceeded || st == ST_DENIED))
+    if (e->has_built && e->has_exceeded)
         return failure_set(
             failure, ST_LIMIT,
             "keyspace %s may have evicted keys that are written in several steps, so %s. "
