@@ -32,6 +32,11 @@ static bool is_quota(const struct backup_limit *limit)
     return strcmp(limit->policy, "noeviction") == 0;
 }
 
+bool backup_limit_evicts(const struct backup_limit *limit)
+{
+    return limit->bytes != 0 && !is_quota(limit);
+}
+
 static uint64_t unevictable_bytes(const struct backup_limit *limit, struct backup_weight weight)
 {
     if (is_quota(limit))

@@ -16,6 +16,8 @@ struct backup_weight { /* as MAXSIZE counts */
 
 void backup_weight_add(struct backup_weight *w, const struct backup_item *item);
 
+bool backup_limit_evicts(const struct backup_limit *limit);
+
 /* What a restore brings to a keyspace that has a limit, or gets one. */
 struct backup_load {
     const char *keyspace;

@@ -15,6 +15,7 @@ struct backup_replace {
     uint64_t keys, weight_bytes; /* to be restored */
     uint64_t stored_bytes;       /* their pages, times their replicas */
     bool has_ttls, has_siblings; /* some keyspace has a default TTL, or SIBLINGS */
+    bool has_cache;              /* some keyspace evicts */
     bool is_rerun;               /* an earlier run has passed the checks, and may have deleted */
 };
 

@@ -233,8 +233,7 @@ static int put_string(struct lane *lane, const struct backup_item *item, struct 
     if (r->options->only.missing)
         return sink_put_missing(lane->sink, &write, &mark, failure);
     uint64_t part_bytes = backup_target_part_bytes(&r->target, item->key);
-    const struct backup_limit *limit = &r->plan->kind.limit;
-    bool evicts = limit->bytes != 0 && strcmp(limit->policy, "noeviction") != 0;
+    bool evicts = backup_limit_evicts(&r->plan->kind.limit);
     return item->value.len <= part_bytes
                ? sink_put(lane->sink, &write, &mark, failure)
                : sink_put_parts(lane->sink, &write, part_bytes, evicts, &mark, failure);
@@ -588,6 +587,7 @@ static int plan_replace(struct restore *r, struct failure *failure)
             replace.stored_bytes += k->pages[n].stored_bytes * (copies != 0 ? copies : 1);
         replace.weight_bytes += p->load.weight.bytes;
         replace.has_ttls |= p->kind.ttl_s != 0 || k->ttl_ms != 0;
+        replace.has_cache |= backup_limit_evicts(&p->kind.limit);
         replace.has_siblings |= p->kind.siblings;
     }
     return backup_replace_check(r->client, &replace, failure);

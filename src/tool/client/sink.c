@@ -326,6 +326,8 @@ int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_b
     CHECK(s->predict == NULL);
     CHECK(part_bytes > 0 && part_bytes < value.len);
     first.value.len = part_bytes;
+    if (!evicts) /* the TTL comes last: SETRANGE would pad an expired key with zeros */
+        first = (struct sink_write){.key = first.key, .value = first.value, .for_good = true};
     int st = sink_put(s, &first, mark, failure);
     if (st == 0)
         st = sink_finish(s, failure);
@@ -345,7 +347,6 @@ int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_b
     }
     if (st < 0 || evicts || write->expires_at_ms == 0)
         return st;
-    /* SETRANGE has created the key again if it had expired. */
     snprintf(number, sizeof(number), "%" PRId64, write->expires_at_ms);
     const struct slice expire[] = {slice_str("PEXPIREAT"), write->key, slice_str(number)};
     st = sink_command(s, ARRAY_SIZE(expire), expire, false, mark, failure);

@@ -125,9 +125,10 @@ static int add_write(struct mirror *m, struct failure *failure)
                 (int)w->argv[0].len, (const char *)w->argv[0].data);
     struct evictions *e = &m->evictions[m->database];
     e->has_built |= evictions_write_builds(w->argc, w->argv, &m->deleted);
-    if (e->has_built && e->has_exceeded) /* this fails, before the write can spoil a key */
-        return evictions_check(e, &m->applier, target_of(m, m->database), EVICTIONS_DURING,
-                               failure);
+    if (e->has_built && e->has_exceeded) { /* this fails, before the write can spoil a key */
+        st = applier_flush(&m->applier, failure); /* so that no write follows the FLUSHDB */
+        return st < 0 ? st : mirror_check_evictions(m, EVICTIONS_DURING, failure);
+    }
     applier_add(&m->applier, target_of(m, m->database), w->argc, w->argv);
     m->writes++;
     m->deletes += slice_is_word(w->argv[0], "del") || slice_is_word(w->argv[0], "unlink") ||
@@ -295,10 +296,17 @@ int mirror_check_evictions(struct mirror *m, enum evictions_moment moment, struc
 {
     uint64_t begin_ms = now_ms();
     int st = 0;
-    for (int database = 0; st == 0 && database < MIRROR_DATABASES; database++) {
+    for (int database = 0; (st == 0 || st == ST_LIMIT) && database < MIRROR_DATABASES; database++) {
         struct evictions *e = &m->evictions[database];
-        if (m->is_known[database] && (moment == EVICTIONS_END ? e->has_built : e->is_cache))
-            st = evictions_check(e, &m->applier, target_of(m, database), moment, failure);
+        struct failure why;
+        bool is_due = moment == EVICTIONS_END ? e->has_built : e->is_cache;
+        if (!e->has_exceeded && !(m->is_known[database] && is_due))
+            continue;
+        if (evictions_check(e, &m->applier, target_of(m, database), moment, &why) == 0)
+            continue;
+        if (st < 0)
+            failure_print(failure); /* each spoiled cache is named */
+        st = (*failure = why).status;
     }
     m->next_check_ms = begin_ms + CHECK_EVERY_MS + CHECK_PART * (now_ms() - begin_ms);
     return st;
