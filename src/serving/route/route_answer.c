@@ -166,13 +166,25 @@ void route_item_back(struct route *r, struct route_part *part, unsigned n,
     }
 }
 
+static bool is_recent(const struct route *r, uint64_t at_us, uint64_t now_us)
+{
+    return at_us != 0 && now_us < at_us + timing_wait_us(r->reach->front->node, REACH_HEARD_US);
+}
+
+/* On a narrow link the parts of long frames come so rarely that the node seems silent. */
+static bool carries_parts(const struct route *r, uint64_t node, uint64_t now_us)
+{
+    return node != 0 &&
+           is_recent(r, env_backlog(r->reach->front->shard->env, node).moved_us, now_us);
+}
+
 /* Whether the item's answer is late because long ones are still arriving ahead of it. */
 static bool is_behind_long_answers(struct route *r, const struct route_item *i, uint64_t now_us)
 {
     if (i->state != ITEM_SENT || i->part->rpc == NULL || rpc_broken(i->part->rpc))
         return false;
-    uint64_t came_us = reach_peer(r->reach, i->part->node)->long_answer_us;
-    return came_us != 0 && now_us < came_us + timing_wait_us(r->reach->front->node, REACH_HEARD_US);
+    return is_recent(r, reach_peer(r->reach, i->part->node)->long_answer_us, now_us) ||
+           carries_parts(r, i->part->node, now_us);
 }
 
 /* Handles an item whose target is unresponsive. A read is retried elsewhere. A write becomes
@@ -243,9 +255,12 @@ static void give_up(struct route *r, uint64_t now_us)
         struct route_item *i = route_item_of(r, n);
         if (i->deferred || word_comes(r, i, now_us) || is_excused(r, i))
             continue;
-        if (is_behind_long_answers(r, i, now_us)) {
-            if (r->patient && now_us < r->due_us + ROUTE_QUEUE_US)
-                continue;
+        bool is_behind = is_behind_long_answers(r, i, now_us);
+        if (is_behind && r->patient && now_us < r->due_us + ROUTE_QUEUE_US)
+            continue;
+        if (is_behind ||
+            (i->state != ITEM_ENDED && !i->waited && !i->unsure &&
+             carries_parts(r, route_leader_hint(r->reach, i->request.partition), now_us))) {
             i->waited = true;
             i->lacked = SERVE_LACKS_LINK;
         }

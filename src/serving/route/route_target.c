@@ -34,8 +34,7 @@ static uint64_t leader_here(const struct reach *reach, uint16_t partition, bool 
     return leader;
 }
 
-/* What the shard that has this node's own group last said of its leader, or another node. */
-static uint64_t leader_hint(const struct reach *reach, uint16_t partition)
+uint64_t route_leader_hint(const struct reach *reach, uint16_t partition)
 {
     const struct node *node = reach->front->node;
     return __atomic_load_n(&node->leader_hints[partition], __ATOMIC_RELAXED);
@@ -50,7 +49,7 @@ bool route_other_leads(struct reach *reach, uint16_t partition, uint64_t node)
     if (route_is_quorum(reach, partition))
         return false;
     /* A hint may still name the leader that `node` has replaced. */
-    leader = leader_hint(reach, partition);
+    leader = route_leader_hint(reach, partition);
     return leader != 0 && leader != node && (leader == reach->self || !reach_silent(reach, leader));
 }
 
@@ -164,7 +163,7 @@ uint64_t route_target(struct reach *reach, uint16_t partition, unsigned tries, u
         return told;
     if (worth_asking(reach, partition, here) && tries < ROUTE_AT_ONCE)
         return here;
-    uint64_t hint = leader_hint(reach, partition);
+    uint64_t hint = route_leader_hint(reach, partition);
     if (tries < ROUTE_AT_ONCE && worth_asking(reach, partition, hint))
         return hint;
     *ret_pass = is_cut_off(reach, told != 0 ? told : here != 0 ? here : hint);

@@ -5,6 +5,8 @@
 
 #define ROUTE_AT_ONCE 3 /* attempts without delay when redirected to another node */
 
+/* The leader that was last named by this node's replica, or by another node; 0: none. */
+uint64_t route_leader_hint(const struct reach *reach, uint16_t partition);
 /* Whether the partition has a leader other than `node`, as far as any shard of this node knows. */
 bool route_other_leads(struct reach *reach, uint16_t partition, uint64_t node);
 /* Returns the node to ask, or 0 if there is none yet. told: the leader hint from the node asked
