@@ -484,7 +484,7 @@ uint64_t group_pins_held(const struct group *g)
 static void report_loss(const struct group *g, const struct group_pin *pin)
 {
     const char *limit = node_disk_short(g->shard->node) ? "disk" : pin->dropped_by;
-    log_event(LOG_WARNING, "kept_log_dropped", "partition=%u node=%" PRIu64 " limit=%s do=%s",
+    log_event(LOG_WARNING, "kept_log_dropped", "partition=%u node=%016" PRIx64 " limit=%s do=%s",
               g->partition, pin->hold.node, limit != NULL ? limit : "log-bytes-max",
               "nothing: that node gets a new snapshot. If this repeats, see torc status");
 }

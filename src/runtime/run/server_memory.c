@@ -95,6 +95,13 @@ static void warn_of_limits(const struct server *server)
     WARN(multi_bytes_max, 4);
     WARN(value_bytes_max, 8);
     WARN(cluster_command_bytes_max, 16);
+    WARN(script_cache_bytes, 2);
+    WARN(peer_input_bytes_max, 2);
+    WARN(peer_output_bytes_max, 2);
+    WARN(maxmemory, 1);
+    WARN(table_memory, 1);
+    WARN(cache_memory, 1);
+    WARN(block_cache_memory, 1);
 #undef WARN
 }
 
