@@ -20,7 +20,7 @@ install(FILES deploy/torc.sysusers DESTINATION lib/sysusers.d RENAME torc.conf)
 
 install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(FILES deploy/prometheus/torc.rules.yaml deploy/grafana/torc.json DESTINATION ${CMAKE_INSTALL_DOCDIR})
-install(DIRECTORY deploy/kubernetes deploy/local DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(DIRECTORY deploy/helm deploy/kubernetes deploy/local DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR} FILES_MATCHING PATTERN "*.md" PATTERN "*.svg" PATTERN "*.png" PATTERN "*.csv")
 
 # What names paths is written at the installation: its prefix may be another than that of the build.

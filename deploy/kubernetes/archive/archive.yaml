@@ -1,3 +1,4 @@
+# Written by tools/generate-manifests from deploy/helm/torc.
 # Stores a point in time each minute, behind the backups of `backup`.
 apiVersion: apps/v1
 kind: Deployment
@@ -17,6 +18,7 @@ spec:
     spec:
       # Time to remove the lock of a backup that it is making. The next one continues.
       terminationGracePeriodSeconds: 20
+      # Variables like TORC_PORT would be settings of torcd.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
@@ -47,12 +49,12 @@ spec:
             - name: PASSWORD
               valueFrom:
                 secretKeyRef:
-                  name: torc
+                  name: "torc"
                   key: password
-          # BACKUP_TO and the keys of S3; TORC_USER and TORC_PASSWORD if it is not `default` who makes backups.
+          # BACKUP_TO and the keys of S3; TORC_USER and TORC_PASSWORD if a user other than `default` makes backups.
           envFrom:
             - secretRef:
-                name: torc-backup
+                name: "torc-backup"
           resources:
             requests:
               cpu: 250m
@@ -75,7 +77,7 @@ spec:
             defaultMode: 0440
         - name: tls
           secret:
-            secretName: torc-tls
+            secretName: "torc-tls"
             optional: true
             items:
               - key: ca.crt

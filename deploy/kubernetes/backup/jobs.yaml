@@ -1,3 +1,4 @@
+# Written by tools/generate-manifests from deploy/helm/torc.
 # Each night a backup; on Sundays it is restored for a trial, which takes as much room as all keys.
 apiVersion: batch/v1
 kind: CronJob
@@ -13,6 +14,7 @@ spec:
       template:
         spec:
           restartPolicy: Never
+          # Variables like TORC_PORT would be settings of torcd.
           enableServiceLinks: false
           securityContext:
             runAsNonRoot: true
@@ -45,12 +47,12 @@ spec:
                 - name: PASSWORD
                   valueFrom:
                     secretKeyRef:
-                      name: torc
+                      name: "torc"
                       key: password
-              # BACKUP_TO and the keys of S3; TORC_USER and TORC_PASSWORD if it is not `default` who makes backups.
+              # BACKUP_TO and the keys of S3; TORC_USER and TORC_PASSWORD if a user other than `default` makes backups.
               envFrom:
                 - secretRef:
-                    name: torc-backup
+                    name: "torc-backup"
               resources:
                 requests:
                   cpu: 250m
@@ -84,7 +86,7 @@ spec:
                 defaultMode: 0440
             - name: tls
               secret:
-                secretName: torc-tls
+                secretName: "torc-tls"
                 optional: true
                 items:
                   - key: ca.crt
@@ -104,6 +106,7 @@ spec:
       template:
         spec:
           restartPolicy: Never
+          # Variables like TORC_PORT would be settings of torcd.
           enableServiceLinks: false
           securityContext:
             runAsNonRoot: true
@@ -134,12 +137,12 @@ spec:
                 - name: PASSWORD
                   valueFrom:
                     secretKeyRef:
-                      name: torc
+                      name: "torc"
                       key: password
-              # BACKUP_TO and the keys of S3; TORC_USER and TORC_PASSWORD if it is not `default` who makes backups.
+              # BACKUP_TO and the keys of S3; TORC_USER and TORC_PASSWORD if a user other than `default` makes backups.
               envFrom:
                 - secretRef:
-                    name: torc-backup
+                    name: "torc-backup"
               resources:
                 requests:
                   cpu: 250m
@@ -162,7 +165,7 @@ spec:
                 defaultMode: 0440
             - name: tls
               secret:
-                secretName: torc-tls
+                secretName: "torc-tls"
                 optional: true
                 items:
                   - key: ca.crt

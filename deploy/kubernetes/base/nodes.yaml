@@ -1,3 +1,4 @@
+# Written by tools/generate-manifests from deploy/helm/torc.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -20,7 +21,6 @@ spec:
     spec:
       # Variables like TORC_PORT would be settings of torcd.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 300
       securityContext:
         runAsNonRoot: true
         runAsUser: 999
@@ -28,6 +28,7 @@ spec:
         fsGroup: 999
         seccompProfile:
           type: RuntimeDefault
+      terminationGracePeriodSeconds: 300
       # Both rules are preferences, so that pods also run where there are no zones, or too few machines.
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
@@ -73,22 +74,27 @@ spec:
             # Pods get other addresses each time, and keep their names.
             - name: TORC_ADVERTISE_HOST
               value: $(POD_NAME).torc-peers.$(POD_NAMESPACE).svc
-            - name: TORC_ADVERTISE_ENDPOINT
-              value: hostname
             - name: TORC_JOIN
               value: torc-0.torc-peers:7401,torc-1.torc-peers:7401,torc-2.torc-peers:7401
+            - name: TORC_ADVERTISE_ENDPOINT
+              value: "hostname"
             - name: TORC_FSYNC
-              value: always
+              value: "always"
             - name: TORC_PASSWORD
               valueFrom:
                 secretKeyRef:
-                  name: torc
+                  name: "torc"
                   key: password
             - name: TORC_CLUSTER_SECRET
               valueFrom:
                 secretKeyRef:
-                  name: torc
+                  name: "torc"
                   key: cluster-secret
+            # Kubernetes 1.35 copies this label from the pod's machine. Without it, the zone is empty.
+            - name: TORC_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
           ports:
             - name: torc
               containerPort: 7400
@@ -120,11 +126,11 @@ spec:
                   - for i in $(seq 120); do torc cluster safe-to-stop && break; sleep 1; done
           # The node sizes its threads, tables and caches by the limits.
           resources:
-            requests:
-              cpu: "1"
-              memory: 2Gi
             limits:
               cpu: "2"
+              memory: 2Gi
+            requests:
+              cpu: "1"
               memory: 2Gi
           volumeMounts:
             - name: data

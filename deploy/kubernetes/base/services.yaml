@@ -1,3 +1,17 @@
+# Written by tools/generate-manifests from deploy/helm/torc.
+# At most one node at a time is taken away on purpose.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: torc
+  labels:
+    app.kubernetes.io/name: torc
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: torc
+---
 # For clients: any node that is ready.
 apiVersion: v1
 kind: Service
@@ -29,16 +43,3 @@ spec:
       port: 7400
     - name: peers
       port: 7401
----
-# At most one node at a time is taken away on purpose.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: torc
-  labels:
-    app.kubernetes.io/name: torc
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: torc

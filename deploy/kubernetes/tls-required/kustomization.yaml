@@ -4,18 +4,4 @@ kind: Kustomization
 resources:
   - ../tls
 patches:
-  - patch: |
-      apiVersion: apps/v1
-      kind: StatefulSet
-      metadata:
-        name: torc
-      spec:
-        template:
-          spec:
-            containers:
-              - name: torc
-                env:
-                  - name: TORC_TLS
-                    value: required
-                  - name: TORC_PEER_TLS
-                    value: required
+  - path: nodes.yaml

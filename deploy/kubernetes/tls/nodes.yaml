@@ -1,3 +1,4 @@
+# Written by tools/generate-manifests from deploy/helm/torc.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,27 +7,26 @@ spec:
   template:
     spec:
       containers:
-        - name: torc
-          env:
-            - name: TORC_TLS
-              value: optional
-            - name: TORC_PEER_TLS
-              value: optional
-            - name: TORC_TLS_CERT_FILE
-              value: /etc/torc/tls/tls.crt
-            - name: TORC_TLS_KEY_FILE
-              value: /etc/torc/tls/tls.key
-            - name: TORC_PEER_TLS_CA_CERT_FILE
-              value: /etc/torc/tls/ca.crt
-            # For `torc` in the pod: in preStop, and by hand.
-            - name: TORC_CACERT
-              value: /etc/torc/tls/ca.crt
-          volumeMounts:
-            - name: tls
-              mountPath: /etc/torc/tls
-              readOnly: true
-      volumes:
+      - name: torc
+        env:
+        - name: TORC_TLS
+          value: optional
+        - name: TORC_PEER_TLS
+          value: optional
+        - name: TORC_TLS_CERT_FILE
+          value: /etc/torc/tls/tls.crt
+        - name: TORC_TLS_KEY_FILE
+          value: /etc/torc/tls/tls.key
+        - name: TORC_PEER_TLS_CA_CERT_FILE
+          value: /etc/torc/tls/ca.crt
+        - name: TORC_CACERT
+          value: /etc/torc/tls/ca.crt
+        volumeMounts:
         - name: tls
-          secret:
-            secretName: torc-tls
-            defaultMode: 0440
+          mountPath: /etc/torc/tls
+          readOnly: true
+      volumes:
+      - name: tls
+        secret:
+          secretName: torc-tls
+          defaultMode: 288

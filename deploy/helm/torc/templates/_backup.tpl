@@ -1,0 +1,100 @@
+{{/*
+The spec of a pod that runs `torc backup`. It takes a dict:
+  root     the chart's context
+  script   lines of shell, in which "$@" is the destination and the key
+  memory   the request and limit
+  trial    whether /tmp is a volume for a test restore
+*/}}
+{{- define "torc.backupPod" -}}
+{{- $name := include "torc.name" .root -}}
+{{- $values := .root.Values -}}
+{{ include "torc.pod" .root }}
+{{- with $values.backup.serviceAccountName }}
+serviceAccountName: {{ quote . }}
+{{- end }}
+containers:
+  - name: torc
+    image: {{ include "torc.image" .root }}
+    securityContext:
+      allowPrivilegeEscalation: false
+      capabilities:
+        drop: [ALL]
+    command:
+      - sh
+      - -c
+      - |
+        set -eu -- "$BACKUP_TO"
+        export TORC_PASSWORD="${TORC_PASSWORD-$PASSWORD}"
+        if [ -e /etc/torc/backup/key ]; then set -- "$@" --key-file /etc/torc/backup/key; fi
+        if [ -e /etc/torc/tls/ca.crt ]; then export TORC_CACERT=/etc/torc/tls/ca.crt; fi
+        {{- join "\n" .script | nindent 8 }}
+    env:
+      - name: TORC_SERVER
+        value: {{ $name }}
+      - name: PASSWORD
+        valueFrom:
+          secretKeyRef:
+            name: {{ quote $values.existingSecret }}
+            key: password
+    # BACKUP_TO and the keys of S3; TORC_USER and TORC_PASSWORD if a user other than `default` makes backups.
+    envFrom:
+      - secretRef:
+          name: {{ $values.backup.existingSecret | default (printf "%s-backup" $name) | quote }}
+    resources:
+      requests:
+        cpu: 250m
+        memory: {{ .memory }}
+      limits:
+        cpu: "2"
+        memory: {{ .memory }}
+    volumeMounts:
+      {{- if .trial }}
+      - name: trial
+        mountPath: /tmp
+      {{- end }}
+      - name: key
+        mountPath: /etc/torc/backup
+        readOnly: true
+      {{- if $values.tls.enabled }}
+      - name: tls
+        mountPath: /etc/torc/tls
+        readOnly: true
+      {{- end }}
+volumes:
+  {{- if .trial }}
+  # As large as the data of the whole cluster, with one replica of each key. It is deleted with the pod.
+  - name: trial
+    ephemeral:
+      volumeClaimTemplate:
+        spec:
+          accessModes: [ReadWriteOnce]
+          {{- with $values.storage.className }}
+          storageClassName: {{ quote . }}
+          {{- end }}
+          resources:
+            requests:
+              storage: {{ $values.backup.trialSize }}
+  {{- end }}
+  - name: key
+    secret:
+      {{- with $values.backup.keySecret }}
+      {{- /* A mistake in a named secret must stop the pod, or its backups would be unencrypted. */}}
+      secretName: {{ quote . }}
+      items:
+        - key: key
+          path: key
+      {{- else }}
+      secretName: {{ $name }}-backup-key
+      optional: true
+      {{- end }}
+      defaultMode: 0440
+  {{- if $values.tls.enabled }}
+  - name: tls
+    secret:
+      secretName: {{ include "torc.tlsSecret" .root }}
+      optional: true
+      items:
+        - key: ca.crt
+          path: ca.crt
+  {{- end }}
+{{- end -}}

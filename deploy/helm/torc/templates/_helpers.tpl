@@ -1,0 +1,80 @@
+{{/*
+The name of the cluster, which begins the name of each object. In a subchart, .Chart.Name is the alias.
+It has at most 44 characters, because the CronJob NAME-restore may have 52. A hash keeps shortened names apart.
+*/}}
+{{- define "torc.name" -}}
+{{- $name := list .Release.Name .Chart.Name | uniq | join "-" -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]*[a-z0-9]$" $name) -}}
+{{- fail (printf "%s can't name a service: begin the release's name with a letter, and use only a-z, 0-9 and - in it and in an alias" $name) -}}
+{{- end -}}
+{{- if gt (len $name) 44 -}}
+{{- $name = printf "%s-%s" (trunc 35 $name) (sha256sum $name | trunc 8) -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
+{{- define "torc.image" -}}
+{{- printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote -}}
+{{- end -}}
+
+{{- define "torc.tlsSecret" -}}
+{{- .Values.tls.existingSecret | default (printf "%s-tls" (include "torc.name" .)) | quote -}}
+{{- end -}}
+
+{{/* The fields that all pods share. */}}
+{{- define "torc.pod" -}}
+# Variables like TORC_PORT would be settings of torcd.
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  seccompProfile:
+    type: RuntimeDefault
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- end -}}
+
+{{/*
+A setting's value as the text of a variable. YAML reads yes and no as booleans, and Kubernetes expands $(NAME) and $$.
+Helm would print a large number as 1e+09, but toJson prints its digits.
+*/}}
+{{- define "torc.settingValue" -}}
+{{- if kindIs "bool" . -}}
+{{- ternary "yes" "no" . | quote -}}
+{{- else if kindIs "string" . -}}
+{{- replace "$" "$$" . | quote -}}
+{{- else -}}
+{{- toJson . | quote -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Refuses values that contradict the templates or each other. The schema's errors could not say what to do instead. */}}
+{{- define "torc.checkValues" -}}
+{{- $reserved := dict
+  "put it into the secret that existingSecret names" (list "password" "requirepass" "cluster-secret" "cluster-secret-file")
+  "use the values under tls" (list "tls" "peer-tls" "tls-cert-file" "tls-key-file" "peer-tls-ca-cert-file")
+  "remove it, since services and probes need the default" (list "port" "peer-port" "http-port" "address" "bind" "peer-address" "http-address")
+  "remove it, since each pod gets its own" (list "join" "expect" "node-id" "advertise-host" "data-dir" "dir")
+  "use settings.fsync" (list "appendfsync")
+  "use settings.advertise-endpoint" (list "cluster-preferred-endpoint-type")
+-}}
+{{- range $advice, $names := $reserved -}}
+{{- range $names -}}
+{{- if hasKey $.Values.settings . -}}
+{{- fail (printf "settings.%s can't be set: %s" . $advice) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if and .Values.tls.required (not .Values.tls.enabled) -}}
+{{- fail "tls.required needs tls.enabled" -}}
+{{- end -}}
+{{- if and .Values.backup.archive (not .Values.backup.enabled) -}}
+{{- fail "backup.archive needs backup.enabled" -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,41 @@
+{{- if .Values.backup.enabled -}}
+{{- $name := include "torc.name" . -}}
+# Each night a backup; on Sundays it is restored for a trial, which takes as much room as all keys.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $name }}-backup
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  concurrencyPolicy: Forbid
+  successfulJobsHistoryLimit: 1 # a finished pod keeps its volume
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      template:
+        spec:
+          restartPolicy: Never
+          {{- $script := list
+            `torc backup create "$@"`
+            (printf `torc backup prune "$@" --keep %s` .Values.backup.keep)
+            `if [ "$(date +%u)" = 7 ]; then torc backup verify "$@" --restore; fi`
+          }}
+          {{- include "torc.backupPod" (dict "root" . "script" $script "memory" "2Gi" "trial" true) | nindent 10 }}
+---
+# Never by itself, but by `kubectl create job restore --from=cronjob/{{ $name }}-restore`: AT is a point in time.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $name }}-restore
+spec:
+  schedule: "0 0 1 1 *"
+  suspend: true
+  jobTemplate:
+    spec:
+      backoffLimit: 0
+      template:
+        spec:
+          restartPolicy: Never
+          {{- $script = list `torc backup restore "$@" ${AT:+--at "$AT"} ${WITH_USERS:+--with-users}` }}
+          {{- include "torc.backupPod" (dict "root" . "script" $script "memory" "1Gi") | nindent 10 }}
+{{- end }}
