@@ -15,8 +15,6 @@ from server import temp_dir
 
 NAMESPACE = "shop"
 HOOK_S = 240
-ZONE_FIELD = "metadata.labels['topology.kubernetes.io/zone']"
-ZONES = ("eu-west-1a", "eu-west-1b", "eu-west-1c")
 
 # Mounts the secrets in a private /etc for the pod, keeping the files that `ip netns exec` has put there.
 MOUNT = """
@@ -85,8 +83,7 @@ class Container:
         if "secretKeyRef" in source:
             return self.secrets.values[source["secretKeyRef"]["name"]][source["secretKeyRef"]["key"]]
         if "fieldRef" in source:
-            fields = {"metadata.namespace": NAMESPACE, "metadata.name": self.name, ZONE_FIELD: ZONES[self.i % len(ZONES)]}
-            return fields[source["fieldRef"]["fieldPath"]]
+            return {"metadata.namespace": NAMESPACE, "metadata.name": self.name}[source["fieldRef"]["fieldPath"]]
         return re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], entry["value"])
 
     def env(self, **more):

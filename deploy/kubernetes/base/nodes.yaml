@@ -90,11 +90,6 @@ spec:
                 secretKeyRef:
                   name: "torc"
                   key: cluster-secret
-            # Kubernetes 1.35 copies this label from the pod's machine. Without it, the zone is empty.
-            - name: TORC_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
           ports:
             - name: torc
               containerPort: 7400
