@@ -44,5 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct s3_keys keys;
     check_keys(s3_keys_of_sts(slice_make(data, size), &keys), &keys);
     check_keys(s3_keys_of_process(slice_make(data, size), &keys), &keys);
+    check_keys(s3_keys_of_agent(slice_make(data, size), &keys), &keys);
+    CHECK(s3_error_of_agent(400, slice_make(data, size), &failure) == ST_DENIED);
     return 0;
 }

@@ -23,6 +23,7 @@ from server import free_port, temp_dir
 
 KEY_ID, SECRET = "S3RVER", "S3RVER"  # s3rver's built-in credentials
 BUCKET = "backups"
+AGENT_PATH = "/v1/credentials"
 FOREIGN = ("AWS_", "http_proxy", "https_proxy", "all_proxy", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "no_proxy", "NO_PROXY")
 
 
@@ -137,6 +138,7 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         self.virtual = False  # the bucket is in the host's name, and never in the path
         self.policy = lambda method, headers: None  # may return an Answer to a correctly signed request
         self.sts = lambda form: Answer(404, body=b"")  # the Answer to a POST
+        self.agent = lambda token: Answer(404, body=b"")  # the Answer to a request for AGENT_PATH
         self.ending = threading.Event()
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -182,6 +184,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return body
 
     def handle_one(self):
+        if self.path == AGENT_PATH:
+            return self.fail(self.server.agent(self.headers["Authorization"]))
         body = self.read_body()
         self.path = self.path.removeprefix("http://" + self.headers["Host"])  # requests to a proxy have an absolute URL
         parts = urllib.parse.urlsplit(self.path)

@@ -21,6 +21,7 @@
 enum curl_option {
     CURLOPT_WRITEDATA = 10001,
     CURLOPT_URL = 10002,
+    CURLOPT_PROXY = 10004,
     CURLOPT_ERRORBUFFER = 10010,
     CURLOPT_POSTFIELDS = 10015,
     CURLOPT_HTTPHEADER = 10023,
@@ -228,6 +229,8 @@ static void *set_options(struct http *h, const struct http_request *r, struct ca
     curl.easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
     curl.easy_setopt(handle, CURLOPT_SOCKOPTFUNCTION, on_socket);
     curl.easy_setopt(handle, CURLOPT_SOCKOPTDATA, h);
+    if (r->no_proxy)
+        curl.easy_setopt(handle, CURLOPT_PROXY, "");
     if (r->ca_file != NULL)
         curl.easy_setopt(handle, CURLOPT_CAINFO, r->ca_file);
     if (strcmp(r->method, "PUT") == 0 || strcmp(r->method, "POST") == 0) {
@@ -242,7 +245,7 @@ static int say_why(const struct http_request *r, const struct call *c, int code,
                    struct failure *failure)
 {
     size_t origin = strcspn(r->url, ":") + 3; /* show only the host: paths are long */
-    int host = (int)(origin + strcspn(r->url + origin, "/"));
+    int host = (int)(origin + strcspn(r->url + origin, "/?"));
     if (c->interrupted)
         return failure_set(failure, ST_AGAIN, "interrupted.");
     if (c->still)

@@ -11,6 +11,7 @@ struct http_request {
     const char *headers; /* NUL-terminated "Name: value" strings, then an empty one */
     struct slice body;
     const char *ca_file;       /* NULL: the system's CA certificates */
+    bool no_proxy;             /* ignore the proxies of the environment */
     uint64_t still_ms_max;     /* timeout while no byte is sent or received; 0: none */
     uint64_t answer_bytes_max; /* limit on the response body */
     uint64_t tidy_ms;          /* grace period for the request after an interrupt */

@@ -12,6 +12,7 @@
 #include "client/now.h"
 #include "objstore/http.h"
 #include "objstore/s3_address.h"
+#include "objstore/s3_agent.h"
 #include "objstore/s3_error.h"
 #include "objstore/s3_process.h"
 #include "objstore/s3_sign.h"
@@ -155,6 +156,8 @@ static int fetch_keys(struct s3 *s, struct http *http, struct failure *failure)
         st = s3_sts_keys(http, &s->settings, s->still_ms_max, failure, &s->keys);
     else if (s->settings.source == S3_KEYS_OF_PROCESS)
         st = s3_process_keys(s->settings.process, s->still_ms_max, failure, &s->keys);
+    else if (s->settings.source == S3_KEYS_OF_AGENT)
+        st = s3_agent_keys(&s->settings, s->still_ms_max, failure, &s->keys);
     else
         reread_keys(s);
     s->renew_ms = st == 0 ? renewal_ms(&s->keys) : now_ms() + RENEW_AGAIN_MS;

@@ -115,12 +115,17 @@ static const char *code_meant(const struct told *told)
     return told->code;
 }
 
+static bool is_transient(unsigned http_status)
+{
+    return http_status >= 500 || http_status == 429 || http_status == 408;
+}
+
 int s3_error(const char *where, unsigned http_status, struct slice body, struct failure *failure,
              bool *ret_passes)
 {
     struct told told = {0};
     read_body(body, &told);
-    *ret_passes = http_status >= 500 || http_status == 429 || http_status == 408;
+    *ret_passes = is_transient(http_status);
     int status = *ret_passes ? ST_CLOSED : ST_IO;
     if (http_status == 401 || http_status == 403)
         status = ST_DENIED;
@@ -158,4 +163,19 @@ int s3_error_of_sts(const char *url, unsigned http_status, struct slice body,
     return failure_set(failure, passes ? ST_CLOSED : ST_DENIED, "%.200s: STS says %s%s%s.%s", url,
                        told.code, told.message[0] ? ": " : "", told.message,
                        passes ? "" : " Check the web identity token, and that the role trusts it.");
+}
+
+int s3_error_of_agent(unsigned http_status, struct slice body, struct failure *failure)
+{
+    struct told told;
+    bool passes = is_transient(http_status);
+    if (http_status / 100 == 3)
+        return failure_set(
+            failure, ST_DENIED,
+            "the agent answered with a redirect, which is not followed. Name the final URL.");
+    keep(body, told.message, sizeof(told.message));
+    return failure_set(
+        failure, passes ? ST_CLOSED : ST_DENIED, "the agent answered with HTTP status %u%s%s.%s",
+        http_status, told.message[0] ? ": " : "", told.message,
+        passes ? "" : " Check the authorization token, and the role of the pod's service account.");
 }

@@ -14,3 +14,5 @@ int s3_error(const char *where, unsigned http_status, struct slice body, struct 
 /* Like s3_error(), for STS at `url`. Returns ST_CLOSED if a retry may succeed, else ST_DENIED. */
 int s3_error_of_sts(const char *url, unsigned http_status, struct slice body,
                     struct failure *failure);
+/* Like s3_error_of_sts(), for a pod's agent. Its body is plain text or JSON. */
+int s3_error_of_agent(unsigned http_status, struct slice body, struct failure *failure);

@@ -55,23 +55,34 @@ static const char *lacking(const struct s3_keys *keys)
                                      : NULL;
 }
 
-const char *s3_keys_of_process(struct slice json, struct s3_keys *keys)
+static const char *read_json(struct slice json, bool of_agent, struct s3_keys *keys)
 {
     const char *name, *wrong = NULL;
     json_t *value, *all = json_loadb((const char *)json.data, json.len, 0, NULL);
     *keys = (struct s3_keys){0};
     if (!json_is_object(all))
         wrong = "it is no JSON object";
-    else if (json_integer_value(json_object_get(all, "Version")) != 1)
+    else if (!of_agent && json_integer_value(json_object_get(all, "Version")) != 1)
         wrong = "Version is not 1";
     json_object_foreach(all, name, value)
     {
+        const char *field = of_agent && strcmp(name, "Token") == 0 ? "SessionToken" : name;
         if (wrong == NULL && json_is_string(value) &&
-            !take(slice_str(name), slice_str(json_string_value(value)), keys))
+            !take(slice_str(field), slice_str(json_string_value(value)), keys))
             wrong = UNUSABLE;
     }
     json_decref(all);
     return wrong != NULL ? wrong : lacking(keys);
+}
+
+const char *s3_keys_of_process(struct slice json, struct s3_keys *keys)
+{
+    return read_json(json, false, keys);
+}
+
+const char *s3_keys_of_agent(struct slice json, struct s3_keys *keys)
+{
+    return read_json(json, true, keys);
 }
 
 const char *s3_keys_of_sts(struct slice text, struct s3_keys *keys)

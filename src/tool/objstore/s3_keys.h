@@ -1,4 +1,4 @@
-/* The access keys that sign requests, and parsers for the two formats of temporary keys. The
+/* The access keys that sign requests, and parsers for the formats of temporary keys. The
  * functions are pure, and accept untrusted input. No error message shows a key. */
 #pragma once
 
@@ -18,11 +18,13 @@ struct s3_keys { /* the strings are safe in an HTTP header */
 
 bool s3_keys_equal(const struct s3_keys *a, const struct s3_keys *b);
 
-/* Both parsers return NULL on success, or a short error text. They always overwrite *keys. */
+/* All parsers return NULL on success, or a short error text. They always overwrite *keys. */
 
 /* What a credential_process prints:
  * {"Version": 1, "AccessKeyId": ..., "SecretAccessKey": ..., "SessionToken": ..., "Expiration":
  * ...}. The last two may be missing. */
 const char *s3_keys_of_process(struct slice json, struct s3_keys *keys);
+/* What a pod's agent answers: the same without "Version", and with "Token" for "SessionToken". */
+const char *s3_keys_of_agent(struct slice json, struct s3_keys *keys);
 /* Parses the response to AssumeRoleWithWebIdentity, which has those fields in <Credentials>. */
 const char *s3_keys_of_sts(struct slice text, struct s3_keys *keys);

@@ -19,7 +19,7 @@ struct field {
     const char *name; /* its name in a profile ("s3.x": x nested under s3); NULL: none */
     const char *variables[3];
     size_t offset, room;
-    bool any_text; /* a path or a command; other values must be safe in headers and URLs */
+    bool any_text; /* not checked here; other values must be safe in headers and URLs */
 };
 
 #define AT(member) offsetof(struct s3_settings, member), sizeof(((struct s3_settings *)0)->member)
@@ -34,6 +34,9 @@ static const struct field fields[] = {
     {"role_session_name", {"AWS_ROLE_SESSION_NAME"}, AT(session), true},
     {"sso_role_name", {NULL}, AT(sso_role), true},
     {"credential_process", {NULL}, AT(process), true},
+    {NULL, {S3_AGENT_VARIABLE}, AT(agent_url), true},
+    {NULL, {"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"}, AT(agent_token_file), true},
+    {NULL, {"AWS_CONTAINER_AUTHORIZATION_TOKEN"}, AT(agent_token), true},
     {"region", {"AWS_REGION", "AWS_DEFAULT_REGION"}, AT(region), false},
     {"s3.addressing_style", {"AWS_S3_ADDRESSING_STYLE"}, AT(style), false},
     {"ca_bundle", {"AWS_CA_BUNDLE"}, AT(ca_file), true},
@@ -156,6 +159,8 @@ static bool choose_source(struct s3_settings *s)
         s->source = S3_KEYS_OF_IDENTITY;
     else if (s->process[0] != '\0')
         s->source = S3_KEYS_OF_PROCESS;
+    else if (s->agent_url[0] != '\0')
+        s->source = S3_KEYS_OF_AGENT;
     else
         return false;
     return true;
@@ -173,9 +178,11 @@ static int read_profiles(struct s3_settings *s, struct failure *failure)
     for (size_t i = 0; i < ARRAY_SIZE(files) && st == 0; i++)
         st = read_profile(files[i].path, files[i].named || !in_environment, profile, s, failure,
                           &found);
-    if (st < 0 || choose_source(s))
+    /* A misspelled profile must not select the pod's role in place of the profile's keys. */
+    bool lacks_profile = !found && profile == asked;
+    if (st < 0 || (choose_source(s) && !(lacks_profile && s->source == S3_KEYS_OF_AGENT)))
         return st;
-    if (!found && profile == asked)
+    if (lacks_profile)
         return failure_set(failure, ST_NOTFOUND,
                            "there is no profile %.100s (AWS_PROFILE) in %.200s or %.200s.", profile,
                            files[0].path, files[1].path);
@@ -254,15 +261,17 @@ int s3_settings_read(const char *endpoint, struct failure *failure,
 bool s3_settings_unused_role(const struct s3_settings *s, struct failure *warning)
 {
     /* Tools for single sign-on write a credential_process that reads sso_role_name itself. */
-    const char *role = s->role[0] == '\0' && s->source == S3_KEYS_GIVEN ? s->sso_role : s->role;
+    const char *role =
+        s->role[0] == '\0' && s->source != S3_KEYS_OF_PROCESS ? s->sso_role : s->role;
     if (s->source == S3_KEYS_OF_IDENTITY || role[0] == '\0')
         return false;
     failure_set(warning, ST_UNSUPPORTED,
                 "WARNING: the role %.200s is not assumed: requests are signed with the keys %s. To "
                 "use the role, %s.",
                 role,
-                s->source == S3_KEYS_GIVEN ? "from the environment or the profile"
-                                           : "from credential_process",
+                s->source == S3_KEYS_GIVEN      ? "from the environment or the profile"
+                : s->source == S3_KEYS_OF_AGENT ? "from " S3_AGENT_VARIABLE
+                                                : "from credential_process",
                 s->identity_file[0] != '\0'
                     ? "remove those keys"
                     : "choose a profile that has only `credential_process = aws configure "

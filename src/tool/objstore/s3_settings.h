@@ -7,6 +7,9 @@
  *   AWS_WEB_IDENTITY_TOKEN_FILE               web_identity_token_file
  *   AWS_ROLE_ARN AWS_ROLE_SESSION_NAME        role_arn role_session_name
  *                                             credential_process
+ *   AWS_CONTAINER_CREDENTIALS_FULL_URI
+ *   AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE
+ *   AWS_CONTAINER_AUTHORIZATION_TOKEN
  *   AWS_REGION AWS_DEFAULT_REGION             region                      us-east-1
  *   AWS_ENDPOINT_URL_S3 AWS_ENDPOINT_URL      endpoint_url                AWS
  *   AWS_ENDPOINT_URL_STS AWS_ENDPOINT_URL     endpoint_url                AWS
@@ -24,10 +27,13 @@
 #include "client/failure.h"
 #include "objstore/s3_keys.h"
 
+#define S3_AGENT_VARIABLE "AWS_CONTAINER_CREDENTIALS_FULL_URI"
+
 enum s3_source { /* where the keys come from; the first configured source wins */
                  S3_KEYS_GIVEN,
                  S3_KEYS_OF_IDENTITY, /* objstore/s3_sts.h */
                  S3_KEYS_OF_PROCESS,  /* objstore/s3_process.h */
+                 S3_KEYS_OF_AGENT,    /* objstore/s3_agent.h */
 };
 
 struct s3_settings { /* "": not set */
@@ -36,6 +42,7 @@ struct s3_settings { /* "": not set */
     char identity_file[4096], role[2049], session[65];
     char sso_role[256]; /* only for s3_settings_unused_role() */
     char process[4096];
+    char agent_url[4096], agent_token_file[4096], agent_token[S3_TOKEN_BYTES];
     char region[64];
     char endpoint[512], sts_endpoint[512]; /* http[s]://... */
     char style[16];                        /* auto, path, virtual */

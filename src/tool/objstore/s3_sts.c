@@ -1,40 +1,14 @@
 #include "objstore/s3_sts.h"
 
-#include <ctype.h>
-#include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "client/now.h"
 #include "objstore/s3_address.h"
 #include "objstore/s3_error.h"
 #include "objstore/s3_sign.h"
+#include "objstore/s3_token.h"
 
-#define IDENTITY_BYTES_MAX 20000 /* STS's limit on a token */
-#define ANSWER_BYTES_MAX   (1u << 20)
-
-static int append_token(const char *path, struct failure *failure, struct buffer *out)
-{
-    uint8_t token[IDENTITY_BYTES_MAX + 1];
-    FILE *file = fopen(path, "re");
-    size_t bytes = file != NULL ? fread(token, 1, sizeof(token), file) : 0, len = bytes;
-    int st = 0;
-    if (file == NULL || ferror(file))
-        st = failure_set(failure, ST_DENIED, "can't read the web identity token %.300s: %s.", path,
-                         strerror(errno));
-    if (file != NULL)
-        fclose(file);
-    while (len > 0 && isspace(token[len - 1]))
-        len--;
-    if (st == 0 && (len == 0 || bytes > IDENTITY_BYTES_MAX))
-        st = failure_set(failure, ST_DENIED,
-                         "the web identity token %.300s is empty, or longer than %d bytes.", path,
-                         IDENTITY_BYTES_MAX);
-    if (st == 0)
-        s3_encode(slice_make(token, len), false, out);
-    explicit_bzero(token, sizeof(token));
-    return st;
-}
+#define ANSWER_BYTES_MAX (1u << 20)
 
 static int read_answer(const char *url, const struct http_answer *answer, struct failure *failure,
                        struct s3_keys *ret_keys)
@@ -53,18 +27,11 @@ static int read_answer(const char *url, const struct http_answer *answer, struct
                                        url, wrong);
 }
 
-static void wipe(struct buffer *b)
-{
-    if (b->len > 0)
-        explicit_bzero(b->data, b->len);
-    buffer_free(b);
-}
-
 int s3_sts_keys(struct http *http, const struct s3_settings *s, uint64_t still_ms_max,
                 struct failure *failure, struct s3_keys *ret_keys)
 {
     char url[S3_URL_BYTES];
-    struct buffer form = {0};
+    struct buffer form = {0}, token = {0};
     struct http_answer answer = {0};
     buffer_append_str(&form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=");
     s3_encode(slice_str(s->role), false, &form);
@@ -73,7 +40,8 @@ int s3_sts_keys(struct http *http, const struct s3_settings *s, uint64_t still_m
     buffer_append_str(&form, "&WebIdentityToken=");
     int st = s3_address_of_sts(s, failure, url);
     if (st == 0)
-        st = append_token(s->identity_file, failure, &form);
+        st = s3_token_read("web identity", s->identity_file, failure, &token);
+    s3_encode(buffer_slice(&token), false, &form);
     const struct http_request request = {
         .method = "POST",
         .url = url,
@@ -88,7 +56,8 @@ int s3_sts_keys(struct http *http, const struct s3_settings *s, uint64_t still_m
         st = http_call(http, &request, failure, &answer);
     if (st == 0)
         st = read_answer(url, &answer, failure, ret_keys);
-    wipe(&form);
-    wipe(&answer.body);
+    s3_token_wipe(&token);
+    s3_token_wipe(&form);
+    s3_token_wipe(&answer.body);
     return st;
 }

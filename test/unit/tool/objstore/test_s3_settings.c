@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "objstore/s3_address.h"
+#include "objstore/s3_agent.h"
 
 static char home[64], path[128];
 static struct failure why;
@@ -144,6 +145,85 @@ static void test_sources(void **state)
     refused(ST_INVALID, "must be auto, path or virtual");
 }
 
+static void chosen(enum s3_source source)
+{
+    assert_int_equal(s3_settings_read(NULL, &why, &s), 0);
+    assert_int_equal(s.source, source);
+}
+
+static void test_agent_comes_last(void **state)
+{
+    setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "/token", 1);
+    refused(ST_DENIED, "no keys for S3");
+    setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1/keys", 1);
+    chosen(S3_KEYS_OF_AGENT);
+    assert_false(s3_settings_unused_role(&s, &why));
+    setenv("AWS_PROFILE", "work", 1);
+    refused(ST_NOTFOUND, "no profile work");
+    write_file("config", "[profile work]\nsso_role_name = Operator\n");
+    chosen(S3_KEYS_OF_AGENT);
+    assert_true(s3_settings_unused_role(&s, &why));
+    assert_non_null(strstr(why.text, "keys from AWS_CONTAINER_CREDENTIALS_FULL_URI"));
+    setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "not checked while unused", 1);
+    write_file("config", "[profile work]\ncredential_process = x\n");
+    chosen(S3_KEYS_OF_PROCESS);
+    write_file("config", "[profile work]\nweb_identity_token_file = /token\nrole_arn = role\n");
+    chosen(S3_KEYS_OF_IDENTITY);
+    write_file("config", "[profile work]\naws_access_key_id=one\naws_secret_access_key=1\n");
+    chosen(S3_KEYS_GIVEN);
+}
+
+/* These URLs are only parsed. Suites give torc no address but that of a mock on loopback. */
+static void test_agent_urls(void **state)
+{
+    static const char *const good[] = {
+        "http://127.0.0.1",
+        "http://127.255.0.9:8080/a@b",
+        "HTTP://LocalHost:80?role=a",
+        "http://[::1]:80/",
+        "http://169.254.170.2/v2/credentials/id",
+        "http://169.254.170.23/v1/credentials",
+        "http://[fd00:ec2::23]/v1/credentials",
+        "http://[FD00:0EC2:0:0:0:0:0:23]/",
+        "https://agent.example:8443/keys",
+        "https://192.0.2.1",
+        "https://[2001:db8::1]/",
+    };
+    static const char *const bad[] = {
+        "",
+        "127.0.0.1/keys",
+        "ftp://127.0.0.1/",
+        "http://",
+        "https:///keys",
+        "http://agent.example/",
+        "http://192.0.2.1/",
+        "http://0.0.0.0/",
+        "http://169.254.169.254/",
+        "http://169.254.170.230/",
+        "http://[fd00:ec2::254]/",
+        "http://[7f00::1]/",
+        "http://[::1",
+        "http://[::1].example/",
+        "http://[::1%25eth0]/",
+        "http://[127.0.0.1]/",
+        "http://0127.0.0.1/",
+        "http://127.0.0.1.example/",
+        "http://127.0.0.1%2eexample/",
+        "http://localhost.example/",
+        "http://127.0.0.1@agent.example/",
+        "http://localhost:80@agent.example/",
+        "http://127.0.0.1\\@agent.example/",
+        "http://127.0.0.1#@agent.example/",
+        "https://user:secret@agent.example/",
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(good); i++)
+        if (!s3_agent_url_allowed(good[i]))
+            fail_msg("%s is refused", good[i]);
+    for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
+        if (s3_agent_url_allowed(bad[i]))
+            fail_msg("%s is allowed", bad[i]);
+}
+
 /* The config file is a symlink loop, which not even root can open. */
 static void test_unreadable(void **state)
 {
@@ -257,6 +337,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_profiles, make_home, remove_home),
         cmocka_unit_test_setup_teardown(test_sources, make_home, remove_home),
         cmocka_unit_test_setup_teardown(test_unreadable, make_home, remove_home),
+        cmocka_unit_test_setup_teardown(test_agent_comes_last, make_home, remove_home),
+        cmocka_unit_test(test_agent_urls),
         cmocka_unit_test(test_styles),
         cmocka_unit_test(test_address_of_sts),
         cmocka_unit_test(test_addresses),
