@@ -12,7 +12,7 @@ existingSecret: ""
 # Lowering it before the last pods have left (`torc cluster leave NODE --watch`) can cost the majority. So can a rollback that lowers it.
 replicas: 3
 
-# Of each node, which sizes itself by the limits. The memory request defaults to its limit.
+# Of each node, which sizes itself by the limits. The memory request defaults to its limit. No request may exceed its limit.
 resources:
   requests:
     cpu: "1"
@@ -25,6 +25,18 @@ storage:
   size: 50Gi
   className: "" # default: the default storage class
 
+# Whether separate zones and machines for the nodes are `preferred` or `required`.
+spread:
+  zones: preferred
+  machines: preferred
+
+# Fields of every pod, also of those that make backups. You can add nodeSelector, tolerations and priorityClassName.
+pod:
+  automountServiceAccountToken: false # Torc does not use the Kubernetes API
+  securityContext: {} # replaces the default as a whole: user, group and fsGroup 999, and the seccomp profile RuntimeDefault
+podLabels: {}
+podAnnotations: {}
+
 tls:
   enabled: false
   required: false # refuses plain connections; in a running cluster, set it only after all nodes and clients use TLS
@@ -32,13 +44,16 @@ tls:
 
 backup:
   enabled: false
+  to: "" # s3://BUCKET/PREFIX; default: BACKUP_TO in the secret below
+  env: {} # variables that are not secret, such as AWS_REGION
   archive: false # also stores a point in time each minute
   schedule: "0 2 * * *"
   keep: 14d
   trialSize: 50Gi # the volume of Sunday's test restore, which needs space for all keys
-  existingSecret: "" # with BACKUP_TO and the variables of S3; default: NAME-backup
+  memory: "" # of each pod; default: 2Gi to back up, 1Gi to archive or restore
+  existingSecret: "" # with the keys of S3; default: NAME-backup, which may be missing if `to` is set
   keySecret: "" # with the encryption key in `key`; default: NAME-backup-key, and no encryption if that is missing
-  serviceAccountName: ""
+  serviceAccountName: "" # an existing account; its role can replace the keys of S3
 
 # Settings of torcd. `redis-mode: standalone` becomes TORC_REDIS_MODE=standalone.
 settings:

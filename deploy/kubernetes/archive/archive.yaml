@@ -25,6 +25,7 @@ spec:
         runAsUser: 999
         runAsGroup: 999
         fsGroup: 999
+        fsGroupChangePolicy: OnRootMismatch # or each start changes the mode of every file
         seccompProfile:
           type: RuntimeDefault
       containers:

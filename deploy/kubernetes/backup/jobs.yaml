@@ -12,6 +12,9 @@ spec:
     spec:
       backoffLimit: 2
       template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: torc-backup
         spec:
           restartPolicy: Never
           # Variables like TORC_PORT would be settings of torcd.
@@ -21,6 +24,7 @@ spec:
             runAsUser: 999
             runAsGroup: 999
             fsGroup: 999
+            fsGroupChangePolicy: OnRootMismatch # or each start changes the mode of every file
             seccompProfile:
               type: RuntimeDefault
           containers:
@@ -38,9 +42,12 @@ spec:
                   export TORC_PASSWORD="${TORC_PASSWORD-$PASSWORD}"
                   if [ -e /etc/torc/backup/key ]; then set -- "$@" --key-file /etc/torc/backup/key; fi
                   if [ -e /etc/torc/tls/ca.crt ]; then export TORC_CACERT=/etc/torc/tls/ca.crt; fi
-                  torc backup create "$@"
-                  torc backup prune "$@" --keep 14d
-                  if [ "$(date +%u)" = 7 ]; then torc backup verify "$@" --restore; fi
+                  # Kubernetes signals only this shell. torc needs SIGTERM to remove its lock.
+                  trap 'kill $! && wait; exit 143' TERM
+                  run() { "$@" & wait $!; }
+                  run torc backup create "$@"
+                  run torc backup prune "$@" --keep 14d
+                  if [ "$(date +%u)" = 7 ]; then run torc backup verify "$@" --restore; fi
               env:
                 - name: TORC_SERVER
                   value: torc
@@ -104,6 +111,9 @@ spec:
     spec:
       backoffLimit: 0
       template:
+        metadata:
+          labels:
+            app.kubernetes.io/name: torc-restore
         spec:
           restartPolicy: Never
           # Variables like TORC_PORT would be settings of torcd.
@@ -113,6 +123,7 @@ spec:
             runAsUser: 999
             runAsGroup: 999
             fsGroup: 999
+            fsGroupChangePolicy: OnRootMismatch # or each start changes the mode of every file
             seccompProfile:
               type: RuntimeDefault
           containers:
@@ -130,7 +141,7 @@ spec:
                   export TORC_PASSWORD="${TORC_PASSWORD-$PASSWORD}"
                   if [ -e /etc/torc/backup/key ]; then set -- "$@" --key-file /etc/torc/backup/key; fi
                   if [ -e /etc/torc/tls/ca.crt ]; then export TORC_CACERT=/etc/torc/tls/ca.crt; fi
-                  torc backup restore "$@" ${AT:+--at "$AT"} ${WITH_USERS:+--with-users}
+                  exec torc backup restore "$@" ${AT:+--at "$AT"} ${WITH_USERS:+--with-users}
               env:
                 - name: TORC_SERVER
                   value: torc

@@ -26,10 +26,11 @@ spec:
         runAsUser: 999
         runAsGroup: 999
         fsGroup: 999
+        fsGroupChangePolicy: OnRootMismatch # or each start changes the mode of every file
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 300
-      # Both rules are preferences, so that pods also run where there are no zones, or too few machines.
+      # By default both rules are preferences, so that pods also run where there are no zones, or too few machines.
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1

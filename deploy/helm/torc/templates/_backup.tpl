@@ -2,7 +2,7 @@
 The spec of a pod that runs `torc backup`. It takes a dict:
   root     the chart's context
   script   lines of shell, in which "$@" is the destination and the key
-  memory   the request and limit
+  memory   the request and limit, unless backup.memory is set
   trial    whether /tmp is a volume for a test restore
 */}}
 {{- define "torc.backupPod" -}}
@@ -31,6 +31,14 @@ containers:
     env:
       - name: TORC_SERVER
         value: {{ $name }}
+      {{- with $values.backup.to }}
+      - name: BACKUP_TO
+        value: {{ include "torc.settingValue" . }}
+      {{- end }}
+      {{- range $variable, $value := $values.backup.env }}
+      - name: {{ quote $variable }}
+        value: {{ include "torc.settingValue" $value }}
+      {{- end }}
       - name: PASSWORD
         valueFrom:
           secretKeyRef:
@@ -40,13 +48,16 @@ containers:
     envFrom:
       - secretRef:
           name: {{ $values.backup.existingSecret | default (printf "%s-backup" $name) | quote }}
+          {{- if and $values.backup.to (not $values.backup.existingSecret) }}
+          optional: true
+          {{- end }}
     resources:
       requests:
         cpu: 250m
-        memory: {{ .memory }}
+        memory: {{ $values.backup.memory | default .memory }}
       limits:
         cpu: "2"
-        memory: {{ .memory }}
+        memory: {{ $values.backup.memory | default .memory }}
     volumeMounts:
       {{- if .trial }}
       - name: trial

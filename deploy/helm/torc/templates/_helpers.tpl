@@ -21,17 +21,36 @@ It has at most 44 characters, because the CronJob NAME-restore may have 52. A ha
 {{- .Values.tls.existingSecret | default (printf "%s-tls" (include "torc.name" .)) | quote -}}
 {{- end -}}
 
+{{/* A pod's metadata. It takes a dict of `root`, the chart's context, and `name`, by which the pod is selected. */}}
+{{- define "torc.podMetadata" -}}
+labels:
+  {{- merge (dict "app.kubernetes.io/name" .name) .root.Values.podLabels | toYaml | nindent 2 }}
+{{- with .root.Values.podAnnotations }}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
 {{/* The fields that all pods share. */}}
 {{- define "torc.pod" -}}
 # Variables like TORC_PORT would be settings of torcd.
 enableServiceLinks: false
+{{- with omit .Values.pod "securityContext" }}
+{{ toYaml . }}
+{{- end }}
+{{- /* This default is not in values.yaml, since a null in a parent chart does not reliably remove a field there. */}}
 securityContext:
+  {{- with .Values.pod.securityContext }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
   runAsNonRoot: true
   runAsUser: 999
   runAsGroup: 999
   fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch # or each start changes the mode of every file
   seccompProfile:
     type: RuntimeDefault
+  {{- end }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
@@ -71,8 +90,17 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- if has (get .Values.settings "tls-auth-clients" | toString | lower) (list "yes" "true") -}}
+{{- fail "settings.tls-auth-clients can't be yes: use optional, since the preStop hook and the backup pods have no client certificate" -}}
+{{- end -}}
+{{- if hasKey .Values.podLabels "app.kubernetes.io/name" -}}
+{{- fail "podLabels can't have app.kubernetes.io/name: the chart selects its pods by that label" -}}
+{{- end -}}
 {{- if and .Values.tls.required (not .Values.tls.enabled) -}}
 {{- fail "tls.required needs tls.enabled" -}}
+{{- end -}}
+{{- if and .Values.backup.to (not (hasPrefix "s3://" .Values.backup.to)) -}}
+{{- fail "backup.to must be s3://BUCKET/PREFIX: a directory would be deleted with the job's pod" -}}
 {{- end -}}
 {{- if and .Values.backup.archive (not .Values.backup.enabled) -}}
 {{- fail "backup.archive needs backup.enabled" -}}

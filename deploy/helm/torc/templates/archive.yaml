@@ -14,8 +14,7 @@ spec:
       app.kubernetes.io/name: {{ $name }}-archive
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: {{ $name }}-archive
+      {{- include "torc.podMetadata" (dict "root" . "name" (print $name "-archive")) | nindent 6 }}
     spec:
       # Time to remove the lock of a backup that it is making. The next one continues.
       terminationGracePeriodSeconds: 20

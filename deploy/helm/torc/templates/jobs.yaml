@@ -13,12 +13,17 @@ spec:
     spec:
       backoffLimit: 2
       template:
+        metadata:
+          {{- include "torc.podMetadata" (dict "root" . "name" (print $name "-backup")) | nindent 10 }}
         spec:
           restartPolicy: Never
           {{- $script := list
-            `torc backup create "$@"`
-            (printf `torc backup prune "$@" --keep %s` .Values.backup.keep)
-            `if [ "$(date +%u)" = 7 ]; then torc backup verify "$@" --restore; fi`
+            `# Kubernetes signals only this shell. torc needs SIGTERM to remove its lock.`
+            `trap 'kill $! && wait; exit 143' TERM`
+            `run() { "$@" & wait $!; }`
+            `run torc backup create "$@"`
+            (printf `run torc backup prune "$@" --keep %s` .Values.backup.keep)
+            `if [ "$(date +%u)" = 7 ]; then run torc backup verify "$@" --restore; fi`
           }}
           {{- include "torc.backupPod" (dict "root" . "script" $script "memory" "2Gi" "trial" true) | nindent 10 }}
 ---
@@ -34,8 +39,10 @@ spec:
     spec:
       backoffLimit: 0
       template:
+        metadata:
+          {{- include "torc.podMetadata" (dict "root" . "name" (print $name "-restore")) | nindent 10 }}
         spec:
           restartPolicy: Never
-          {{- $script = list `torc backup restore "$@" ${AT:+--at "$AT"} ${WITH_USERS:+--with-users}` }}
+          {{- $script = list `exec torc backup restore "$@" ${AT:+--at "$AT"} ${WITH_USERS:+--with-users}` }}
           {{- include "torc.backupPod" (dict "root" . "script" $script "memory" "1Gi") | nindent 10 }}
 {{- end }}

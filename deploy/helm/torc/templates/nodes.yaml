@@ -21,21 +21,27 @@ spec:
       app.kubernetes.io/name: {{ $name }}
   template:
     metadata:
-      labels:
-        app.kubernetes.io/name: {{ $name }}
+      {{- include "torc.podMetadata" (dict "root" . "name" $name) | nindent 6 }}
     spec:
       {{- include "torc.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 300
-      # Both rules are preferences, so that pods also run where there are no zones, or too few machines.
+      # By default both rules are preferences, so that pods also run where there are no zones, or too few machines.
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
+          whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" (eq .Values.spread.zones "required") }}
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: {{ $name }}
       affinity:
         podAntiAffinity:
+          {{- if eq .Values.spread.machines "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: {{ $name }}
+          {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
               podAffinityTerm:
@@ -43,6 +49,7 @@ spec:
                 labelSelector:
                   matchLabels:
                     app.kubernetes.io/name: {{ $name }}
+          {{- end }}
       containers:
         - name: torc
           image: {{ include "torc.image" . }}

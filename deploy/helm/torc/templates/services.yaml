@@ -12,6 +12,10 @@ spec:
   ports:
     - name: torc
       port: 7400
+    {{- if get .Values.settings "etcd-address" }}
+    - name: etcd
+      port: {{ get .Values.settings "etcd-port" | default 2379 | int }}
+    {{- end }}
 ---
 # Gives each pod a name. Nodes have to find one another before they are ready.
 apiVersion: v1
