@@ -19,17 +19,17 @@
 #define ACTOR_MAP_BYTES   (ACTOR_MAP_SLOTS * sizeof(uint32_t))
 #define AHEAD_BYTES       (2 * PAGES_HUGE_BYTES) /* made ready before they are needed */
 #define AHEAD_FROM_BYTES  (8u << 20)
-#define CHUNK_HEADS_BYTES (CHUNK_COLOURS * CHUNK_COLOUR_BYTES)
 
+/* A slab gets no new huge pages while it has cold chunks: they would take their memory again. */
 struct slab {
     void *at;
-    uint32_t cold; /* its chunks in table.spare_cold */
+    uint32_t cold; /* a bit for each free chunk whose memory was given back */
 };
+_Static_assert(SLAB_BYTES / CHUNK_BYTES <= 32, "slab.cold has a bit for each chunk");
 
 void chunks_init(struct table *t)
 {
     list_init(&t->spare);
-    list_init(&t->spare_cold);
     list_init(&t->garbage);
     list_init(&t->limbo);
     list_init(&t->dying);
@@ -109,16 +109,17 @@ void *table_memory_coming(struct table *t, size_t *ret_bytes)
     return (uint8_t *)t->slab_next + (at - SLAB_BYTES);
 }
 
-/* A slab gets no new huge pages while it has cold chunks: they would take their memory again. */
-static void slab_count_cold(struct table *t, const struct chunk *c, int change)
+static struct chunk *chunk_take_cold(struct table *t)
 {
     struct slab *s = t->slabs;
-    while ((uintptr_t)c - (uintptr_t)s->at >= SLAB_BYTES)
+    while (s->cold == 0)
         s++;
-    bool had = s->cold > 0;
-    s->cold += (uint32_t)change;
-    if (had != (s->cold > 0))
-        pages_allow_huge(s->at, SLAB_BYTES, had);
+    uintptr_t base = (uintptr_t)s->at + (uintptr_t)__builtin_ctz(s->cold) * CHUNK_BYTES;
+    s->cold &= s->cold - 1;
+    t->cold_count--;
+    if (s->cold == 0)
+        pages_allow_huge(s->at, SLAB_BYTES, true);
+    return chunk_at(base);
 }
 
 static struct chunk *chunk_take(struct table *t)
@@ -129,12 +130,8 @@ static struct chunk *chunk_take(struct table *t)
         return list_entry(node, struct chunk, link);
     }
     t->fresh_bytes += CHUNK_BYTES;
-    node = list_pop_front(&t->spare_cold);
-    if (node != NULL) {
-        struct chunk *c = list_entry(node, struct chunk, link);
-        slab_count_cold(t, c, -1);
-        return c;
-    }
+    if (t->cold_count > 0)
+        return chunk_take_cold(t);
     if (t->slab_count == 0 || t->slab_used == SLAB_BYTES)
         slab_map(t);
     uintptr_t base = (uintptr_t)t->slabs[t->slab_count - 1].at + t->slab_used;
@@ -203,12 +200,17 @@ static struct chunk *chunk_new(struct table *t, struct generation *g, enum queue
     return c;
 }
 
-/* Gives back all but the page of the header, which links it. */
+/* Gives back its memory, including the header. */
 static void chunk_forget(struct table *t, struct chunk *c)
 {
-    slab_count_cold(t, c, 1);
-    pages_forget((void *)(chunk_base(c) + CHUNK_HEADS_BYTES), CHUNK_BYTES - CHUNK_HEADS_BYTES);
-    list_push_back(&t->spare_cold, &c->link);
+    struct slab *s = t->slabs;
+    while ((uintptr_t)c - (uintptr_t)s->at >= SLAB_BYTES)
+        s++;
+    if (s->cold == 0)
+        pages_allow_huge(s->at, SLAB_BYTES, false);
+    s->cold |= 1u << ((uintptr_t)c - (uintptr_t)s->at) / CHUNK_BYTES;
+    t->cold_count++;
+    pages_forget((void *)chunk_base(c), CHUNK_BYTES);
 }
 
 static void spare_forget(struct table *t)

@@ -4,12 +4,29 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
 #include "base/pages.h"
 
-#define PAGE 4096u
+#define PAGE PAGES_UNIT_BYTES
+
+static int page_bytes = 4 << 10, last_advice;
+
+/* These two replace the C library's. */
+int getpagesize(void)
+{
+    return page_bytes;
+}
+
+int madvise(void *at, size_t bytes, int advice)
+{
+    last_advice = advice;
+    return (int)syscall(SYS_madvise, at, bytes, advice);
+}
 
 static void test_aligned_and_zeroed(void **state)
 {
@@ -24,8 +41,8 @@ static void test_aligned_and_zeroed(void **state)
 
 static void test_forget_and_parts(void **state)
 {
-    uint8_t *at = pages_map(10 * PAGE + 5, 0);
-    memset(at, 7, 10 * PAGE + 5);
+    uint8_t *at = pages_map(11 * PAGE, PAGE);
+    memset(at, 7, 11 * PAGE);
     pages_forget(at + PAGE, 2 * PAGE);
     assert_int_equal(at[PAGE - 1], 7);
     assert_int_equal(at[PAGE], 0);
@@ -33,7 +50,7 @@ static void test_forget_and_parts(void **state)
     assert_int_equal(at[3 * PAGE], 7);
     pages_unmap(at, 4 * PAGE);
     assert_int_equal(at[4 * PAGE], 7);
-    pages_unmap(at + 4 * PAGE, 6 * PAGE + 5);
+    pages_unmap(at + 4 * PAGE, 7 * PAGE);
 }
 
 static void test_ready(void **state)
@@ -46,12 +63,28 @@ static void test_ready(void **state)
     pages_unmap(at, PAGES_HUGE_BYTES);
 }
 
+static int advice_for(size_t bytes)
+{
+    last_advice = MADV_NORMAL;
+    pages_unmap(pages_map(bytes, 0), bytes);
+    return last_advice;
+}
+
+static void test_huge_pages_only_where_they_fit(void **state)
+{
+    assert_int_equal(advice_for(PAGES_HUGE_BYTES), MADV_HUGEPAGE);
+    assert_int_equal(advice_for(PAGE + 5), MADV_NOHUGEPAGE);
+    for (page_bytes = 64 << 10; page_bytes > 4 << 10; page_bytes /= 4)
+        assert_int_equal(advice_for(16 * PAGES_HUGE_BYTES), MADV_NOHUGEPAGE);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_aligned_and_zeroed),
         cmocka_unit_test(test_forget_and_parts),
         cmocka_unit_test(test_ready),
+        cmocka_unit_test(test_huge_pages_only_where_they_fit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -146,7 +146,7 @@ static size_t pages_in_memory(int fd)
 {
     unsigned char pages[1024] = {0};
     size_t size = size_of(fd), count = 0;
-    assert_in_range(size, 1, sizeof(pages) * 4096);
+    assert_in_range(size, 1, sizeof(pages) * (size_t)getpagesize());
     void *at = mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0);
     assert_true(at != MAP_FAILED);
     assert_int_equal(mincore(at, size, pages), 0);

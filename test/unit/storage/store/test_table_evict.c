@@ -197,7 +197,8 @@ static bool gets_huge_pages(const void *at)
     return huge;
 }
 
-/* The kernel must not back each free chunk's header with a huge page, or the process would grow. */
+/* The kernel must not back a free chunk with its neighbour's huge page, or the process would grow.
+ */
 static void test_memory_that_was_given_back_stays_free(void **state)
 {
     struct model *m = model_make((struct evict_policy){EVICT_LRU, false});
@@ -209,7 +210,7 @@ static void test_memory_that_was_given_back_stays_free(void **state)
     assert_int_equal(table_find(m->table, &key, &first), 0);
     if (!gets_huge_pages(first.value.data)) {
         model_free(m);
-        skip_because("this kernel has no transparent huge pages");
+        skip_because("this kernel has no transparent huge pages of 2 MiB");
         return;
     }
     shrink(m, 0);
