@@ -37,9 +37,12 @@ extern char **environ;
 /* jemalloc's, where it is linked. By default what is freed of 8 MiB and more goes back to the
  * system at once, and each long value costs the faults of all its pages again, several times over.
  * So it is kept for some seconds as the rest is, and a thread gives it back when nothing else
- * happens. server_memory_tick() sets a threshold that follows the memory. */
+ * happens. server_memory_tick() sets a threshold that follows the memory.
+ *
+ * With transparent_hugepage=always, each arena would round its memory up to huge pages, and the
+ * kernel would fill in again what was given back. */
 extern const char *malloc_conf;
-const char *malloc_conf = "oversize_threshold:0,background_thread:true";
+const char *malloc_conf = "oversize_threshold:0,background_thread:true,thp:never";
 
 static int show(void (*print)(struct buffer *out), const char *heading)
 {

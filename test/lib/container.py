@@ -9,12 +9,15 @@ anonymous memory has passed it, as the kernel would. The page cache and socket b
 """
 
 import os
+import pathlib
 import subprocess
 import threading
 
 import names
+from clocks import preload_library
 from programs import need
-from report import Skip, check
+from report import Skip, check, wait_for
+from server import temp_dir
 
 MIB = 1 << 20
 LOOK_S = 0.02
@@ -37,6 +40,14 @@ def peak_bytes(process):
     except OSError:
         return 0
     return (kib.get("VmHWM", 0) - kib.get("RssFile", 0)) * 1024
+
+
+def large_host():
+    """Returns the environment of a server on a host with 32 cores and transparent_hugepage=always (lib/large_host.c)."""
+    mode = pathlib.Path("/sys/kernel/mm/transparent_hugepage/enabled")
+    if not mode.exists() or "[never]" in mode.read_text():
+        raise Skip("this kernel has no transparent huge pages")
+    return {"LD_PRELOAD": preload_library("large_host", temp_dir())}
 
 
 class Limit:
@@ -68,6 +79,18 @@ class Limit:
         """Before the server's first start."""
         server.wrap += self.wrap
         self._servers.append(server)
+
+    def change(self, limit_bytes):
+        """Shows running servers another limit. They are held to it once they are within it, as with memory.high before memory.max."""
+        self.bytes = max(self.bytes, limit_bytes)
+        for server in self._servers:
+            groups = pathlib.Path("/proc/%d/root/sys/fs/cgroup" % server.process.pid)
+            for name in "memory.max", "memory/memory.limit_in_bytes":
+                (groups / "new").write_text("%d\n" % limit_bytes)
+                (groups / "new").replace(groups / name)
+        wait_for("the new limit in INFO", lambda: all(int(server.figures("memory")["total_system_memory"]) == limit_bytes for server in self._servers))
+        wait_for("the servers to shrink", lambda: self.take_peak_bytes() <= limit_bytes)
+        self.bytes = limit_bytes
 
     def _watch(self):
         while not self._over.wait(LOOK_S):

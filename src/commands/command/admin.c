@@ -24,6 +24,23 @@ struct front *call_front(struct call *c, unsigned shard)
     return alone && f != c->front ? NULL : f;
 }
 
+void front_group_publish(struct front_group *group, struct settings *fresh)
+{
+    struct node *node = group->node;
+    struct settings *old = node->settings;
+    __atomic_store_n(&node->settings, fresh, __ATOMIC_RELEASE);
+    for (unsigned i = 0; i < node->shards; i++)
+        if (group->fronts[i] != NULL) {
+            group->fronts[i]->settings = fresh;
+            notices_follow(group->fronts[i]);
+        }
+    if (node->hooks.config_changed != NULL)
+        node->hooks.config_changed(node->hooks.ctx);
+    settings_unref(group->retired[group->retired_next]);
+    group->retired[group->retired_next] = old;
+    group->retired_next = (group->retired_next + 1) % SETTINGS_RETIRED;
+}
+
 void reply_rows_error(struct call *c, int st, uint64_t limit_bytes)
 {
     uint64_t most = large_reply_bytes_max(c->node, c->front->clustered);

@@ -16,6 +16,7 @@
 
 #include "base/build.h"
 #include "base/check.h"
+#include "base/pages.h"
 #include "base/utc.h"
 #include "host/backtrace.h"
 
@@ -199,6 +200,19 @@ static void *run_with_stack(void *argument)
     return result;
 }
 
+/* A thread uses a few kilobytes of its stack. Before Linux 6.7 these may take a huge page. */
+static void stack_forbid_huge(pthread_t thread)
+{
+    pthread_attr_t attributes;
+    void *at;
+    size_t bytes;
+    if (pthread_getattr_np(thread, &attributes) != 0)
+        return;
+    if (pthread_attr_getstack(&attributes, &at, &bytes) == 0)
+        pages_allow_huge(at, bytes, false);
+    pthread_attr_destroy(&attributes);
+}
+
 /* RocksDB starts its threads inside the shared libstdc++, which the linker's --wrap can't reach. */
 int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*body)(void *),
                    void *argument)
@@ -208,11 +222,14 @@ int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*
                                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     if (stack == MAP_FAILED)
         return EAGAIN;
+    pages_allow_huge(stack, sizeof(*stack), false);
     stack->body = body;
     stack->argument = argument;
     int err = create(thread, attributes, run_with_stack, stack);
     if (err != 0)
         munmap(stack, sizeof(*stack));
+    else if (attributes == NULL) /* otherwise it may be detached, and gone already */
+        stack_forbid_huge(*thread);
     return err;
 }
 #endif

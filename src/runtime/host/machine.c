@@ -1,6 +1,7 @@
 #include "host/machine.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <sched.h>
@@ -12,15 +13,17 @@
 
 #include "base/check.h"
 
+/* Files that could not be read for lack of descriptors or memory. They may still have a limit. */
+static _Thread_local unsigned starved_reads;
+
 /* A small file's text with the last newline cut; "" when it can't be read. */
 static void read_text(const char *path, char *out, size_t bytes)
 {
-    out[0] = '\0';
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return;
-    ssize_t n = read(fd, out, bytes - 1);
-    close(fd);
+    ssize_t n = fd < 0 ? -1 : read(fd, out, bytes - 1);
+    starved_reads += n < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM);
+    if (fd >= 0)
+        close(fd);
     n = n < 0 ? 0 : n;
     while (n > 0 && isspace((unsigned char)out[n - 1]))
         n--;
@@ -46,6 +49,15 @@ static uint64_t numbers_in(const char *directory, const char *file, uint64_t *re
     return first;
 }
 
+static uint64_t number_after(const char *directory, const char *file, const char *label)
+{
+    char path[PATH_MAX + 32], text[2048];
+    snprintf(path, sizeof(path), "%s/%s", directory, file);
+    read_text(path, text, sizeof(text));
+    const char *found = strstr(text, label);
+    return found == NULL ? 0 : strtoull(found + strlen(label), NULL, 10);
+}
+
 static uint64_t cores_of(uint64_t quota_us, uint64_t period_us)
 {
     return period_us == 0 ? 0 : quota_us / period_us + (quota_us % period_us != 0);
@@ -57,9 +69,11 @@ static uint64_t memory_v2(const char *directory)
                        numbers_in(directory, "memory.high", NULL));
 }
 
+/* memory.stat includes the parent groups that a container can't see. */
 static uint64_t memory_v1(const char *directory)
 {
-    return numbers_in(directory, "memory.limit_in_bytes", NULL);
+    return least_limit(numbers_in(directory, "memory.limit_in_bytes", NULL),
+                       number_after(directory, "memory.stat", "hierarchical_memory_limit"));
 }
 
 static uint64_t cores_v2(const char *directory)
@@ -117,22 +131,36 @@ static uint64_t group_limit(const char *root, const char *controller, limit_read
     return least;
 }
 
+static uint64_t memory_limit(const char *root)
+{
+    return least_limit(number_after(root, "proc/meminfo", "MemTotal:") * 1024,
+                       group_limit(root, "memory", memory_v1, memory_v2));
+}
+
 struct config_machine machine_confine(struct config_machine machine, const char *root)
 {
-    uint64_t memory_bytes = group_limit(root, "memory", memory_v1, memory_v2);
     uint64_t cores = group_limit(root, "cpu", cores_v1, cores_v2);
     return (struct config_machine){
-        .memory_bytes = least_limit(machine.memory_bytes, memory_bytes),
+        .memory_bytes = least_limit(machine.memory_bytes, memory_limit(root)),
         .cores = (unsigned)least_limit(machine.cores, cores),
     };
 }
 
+static uint64_t physical_bytes(void)
+{
+    return (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+uint64_t machine_memory_bytes(void)
+{
+    unsigned before = starved_reads;
+    uint64_t bytes = least_limit(physical_bytes(), memory_limit(""));
+    return starved_reads == before ? bytes : 0;
+}
+
 struct config_machine machine_probe(void)
 {
-    struct config_machine machine = {
-        .memory_bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE),
-        .cores = 1,
-    };
+    struct config_machine machine = {.memory_bytes = physical_bytes(), .cores = 1};
     cpu_set_t set;
     if (sched_getaffinity(0, sizeof(set), &set) == 0)
         machine.cores = (unsigned)CPU_COUNT(&set);

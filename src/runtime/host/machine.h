@@ -6,8 +6,12 @@
 /* The machine's memory and the cores that this process may run on, within machine_confine(). */
 struct config_machine machine_probe(void);
 
-/* Lowers both to the limits of the process's control groups, of version 1 or 2. A quota of CPU time
- * is rounded up to whole cores. `root` is put before /proc and /sys: "", but for tests. */
+/* Only the memory, for a running server. 0: unknown, as no file can be opened right now. */
+uint64_t machine_memory_bytes(void);
+
+/* Lowers both to the limits of the process's control groups, of version 1 or 2, and the memory to
+ * MemTotal, where LXC shows its limit. A quota of CPU time is rounded up to whole cores. `root` is
+ * put before /proc and /sys: "", but for tests. */
 struct config_machine machine_confine(struct config_machine machine, const char *root);
 
 /* Raises the soft limit of open files to `wanted` if the hard one allows it; what there is now. */

@@ -241,7 +241,6 @@ static int shards_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         return st;
     server->shared.count = server->sizes.shards;
     server->shared.log_bytes = server->sizes.log_bytes_max / 2;
-    server->shared.client_output_bytes = server->sizes.client_output_bytes;
     for (unsigned i = 0; i < server->sizes.shards && st == 0; i++)
         st = shard_make(server, i);
     if (st < 0)
@@ -375,6 +374,7 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     server->settings = settings_ref(settings);
     shares_fit_settings(settings, machine.memory_bytes);
     server->sizes = config_sizes(settings, &machine);
+    server->memory.machine_bytes = machine.memory_bytes;
     server->durable = settings->persistence;
     server->is_backup = is_backup;
     server->dir.lock_fd = -1;
@@ -523,6 +523,7 @@ static void tick(struct server *server)
         server_ready_look(server);
     figures_board_tick(server->figures);
     server_memory_tick(server);
+    server_memory_follow(server, os_mono_ms());
     __atomic_store_n(&server->shared.node->audit, (uint8_t)audit_log_look(os_mono_us()),
                      __ATOMIC_RELAXED);
     if (server->durable) {

@@ -5,10 +5,13 @@
 
 #include "base/logger.h"
 #include "base/status.h"
+#include "command/admin.h"
 #include "host/machine.h"
+#include "node/shares.h"
 #include "rocks/tier_rocks.h"
 #include "run/server_private.h"
 
+#define PROBE_EVERY_MS   1000
 #define LOAD_PART        16 /* of the machine: what a turn of all shards may load beyond the cache */
 #define LONG_ROWS_PART   8  /* of the machine: the input rows of a compaction */
 #define UNUSED_HEAP_PART 32 /* trim the heap once this part of the memory is unused */
@@ -23,9 +26,10 @@
 
 static struct config_sizes sizes_for(const struct server *server, const struct settings *s)
 {
-    struct config_machine machine = machine_probe();
+    struct config_machine machine = {.memory_bytes = server->memory.machine_bytes};
     struct config_sizes sizes = server->sizes;
     config_sizes_memory(s, &machine, &sizes);
+    sizes.client_output_bytes = config_sizes(s, &machine).client_output_bytes;
     return sizes;
 }
 
@@ -49,7 +53,8 @@ static void apply(struct server *server, const struct settings *s)
     struct config_sizes sizes = sizes_for(server, s);
     server->maxmemory = s->maxmemory;
     server->maxmemory_policy = s->maxmemory_policy;
-    uint64_t memory_bytes = machine_probe().memory_bytes;
+    atomic_store(&server->shared.client_output_bytes, sizes.client_output_bytes);
+    uint64_t memory_bytes = server->memory.machine_bytes;
     uint64_t load_bytes = memory_bytes / LOAD_PART;
     __atomic_store_n(&server->shared.node->large.machine_bytes, memory_bytes, __ATOMIC_RELAXED);
     if (s->maxmemory != 0 && (uint64_t)s->maxmemory < memory_bytes)
@@ -72,11 +77,10 @@ static void apply(struct server *server, const struct settings *s)
 }
 
 /* `copies`: how many times that amount the machine needs, with what else the node holds. */
-static void warn_of_limit(const struct server *server, unsigned setting, int64_t bytes,
-                          unsigned copies)
+static void warn_of_limit(const struct node *node, unsigned setting, int64_t bytes, unsigned copies)
 {
-    uint64_t most = server->shared.node->large.machine_bytes / copies;
-    if (server->settings->source[setting] != FROM_DEFAULT && (uint64_t)bytes > most)
+    uint64_t most = node->large.machine_bytes / copies;
+    if (node->settings->source[setting] != FROM_DEFAULT && (uint64_t)bytes > most)
         log_event(LOG_WARNING, "limit_above_memory",
                   "setting=%s value=%" PRId64 " fits=%" PRIu64
                   " text=this node's memory can't hold so much: lower the setting, or raise the "
@@ -84,10 +88,9 @@ static void warn_of_limit(const struct server *server, unsigned setting, int64_t
                   config_name(setting), bytes, most);
 }
 
-static void warn_of_limits(const struct server *server)
+static void warn_of_limits(const struct node *node)
 {
-#define WARN(field, copies) \
-    warn_of_limit(server, CONFIG_INDEX_##field, server->settings->field, copies)
+#define WARN(field, copies) warn_of_limit(node, CONFIG_INDEX_##field, node->settings->field, copies)
     WARN(query_buffer_bytes, 4);
     WARN(proto_max_bulk_len, 4);
     WARN(client_output_memory, 2);
@@ -121,7 +124,7 @@ void server_memory_start(struct server *server)
                   "block-cache-memory",
                   s->maxmemory, server->sizes.maxmemory_needed, server->sizes.shards);
     apply(server, s);
-    warn_of_limits(server);
+    warn_of_limits(server->shared.node);
 }
 
 void server_memory_tick(const struct server *server)
@@ -155,6 +158,74 @@ int server_memory_check(const struct server *server, const struct settings *fres
 
 void server_memory_changed(struct server *server, const struct settings *s)
 {
-    if (s->maxmemory != server->maxmemory || s->maxmemory_policy != server->maxmemory_policy)
+    if (s->maxmemory != server->maxmemory || s->maxmemory_policy != server->maxmemory_policy ||
+        server->memory.machine_bytes != server->shared.node->large.machine_bytes)
         apply(server, s);
+}
+
+/* --- a limit that changes --- */
+
+/* The node's settings, with the defaults that a start would choose now, if they can change. */
+static struct settings *settings_refitted(const struct server *server)
+{
+    struct settings *s = settings_clone(server->shared.node->settings), *defaults = settings_new();
+    defaults->max_clients = server->settings->max_clients; /* more would need descriptors */
+    shares_fit_settings(defaults, server->memory.machine_bytes);
+#define FOLLOW(field) \
+    s->field = s->source[CONFIG_INDEX_##field] == FROM_DEFAULT ? defaults->field : s->field
+    FOLLOW(script_memory_max);
+    FOLLOW(script_cache_bytes);
+    FOLLOW(multi_bytes_max);
+    FOLLOW(value_bytes_max);
+    FOLLOW(max_clients);
+#undef FOLLOW
+    settings_unref(defaults);
+    return s;
+}
+
+static void warn_of_shards(const struct server *server)
+{
+    struct settings all = {.persistence = server->durable, .maxmemory = INT64_MAX};
+    uint64_t needed = sizes_for(server, &all).maxmemory_needed;
+    if (needed != 0)
+        log_event(LOG_WARNING, "memory_limit_too_low",
+                  "needed=%" PRIu64 " shards=%u text=the server may exceed the memory of its "
+                  "machine or container: raise that, or restart it with fewer shards",
+                  needed, server->sizes.shards);
+}
+
+static void on_held(struct shard_hold *hold)
+{
+    struct server *server = container_of(hold, struct server, memory.hold);
+    struct server_memory *m = &server->memory;
+    log_event(LOG_NOTICE, "memory_limit_changed", "from=%" PRIu64 " to=%" PRIu64, m->machine_bytes,
+              m->probed_bytes);
+    m->machine_bytes = m->probed_bytes;
+    front_group_publish(server->fronts, settings_refitted(server));
+    CHECK(server->shared.node->large.machine_bytes == m->machine_bytes); /* by its hook */
+    warn_of_limits(server->shared.node);
+    warn_of_shards(server);
+    shard_release(hold);
+    atomic_store(&m->resizing, false);
+}
+
+static void hold_all(struct env_task *task, struct shard *home)
+{
+    struct server_memory *m = container_of(task, struct server_memory, task);
+    m->hold = (struct shard_hold){.ready = on_held};
+    shard_acquire(home, &m->hold, UINT64_MAX >> (64 - home->node->shards));
+}
+
+void server_memory_follow(struct server *server, uint64_t now_ms)
+{
+    struct server_memory *m = &server->memory;
+    if (now_ms < m->probe_ms || atomic_load(&m->resizing))
+        return;
+    m->probe_ms = now_ms + PROBE_EVERY_MS;
+    m->probed_bytes = machine_memory_bytes();
+    if (m->probed_bytes == 0 || m->probed_bytes == m->machine_bytes)
+        return;
+    atomic_store(&m->resizing, true);
+    m->task = (struct env_task){.run = hold_all};
+    shard_thread_post(server->shared.threads[0], &m->task);
 }

@@ -16,6 +16,7 @@
 #include "node/node.h"
 #include "run/cluster/peer_list.h"
 #include "run/cluster/server_cluster.h"
+#include "run/server_memory.h"
 #include "run/server_room.h"
 #include "run/shard/shard_thread.h"
 
@@ -33,6 +34,7 @@ struct server {
     struct config_sizes sizes; /* as at the start */
     _Atomic int64_t maxmemory; /* in force, as is: */
     int maxmemory_policy;
+    struct server_memory memory;
     struct shard_thread_shared shared;
     struct front_group *fronts;
     struct listener_set listeners;

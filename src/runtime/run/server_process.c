@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "host/log_file.h"
-#include "host/machine.h"
 #include "run/cluster/server_cluster.h"
 #include "run/server_private.h"
 
@@ -141,7 +140,7 @@ void server_process(void *ctx, struct node_process *process)
     for (unsigned i = 0; i < server->shared.count; i++)
         add_thread_time(atomic_load(&server->shared.threads[i]->tid), process);
     server_cluster_messages(server, &process->peer_messages_sent, &process->peer_messages_received);
-    process->memory_bytes = machine_probe().memory_bytes;
+    process->memory_bytes = metrics_read(&server->shared.node->large.machine_bytes);
     if (getrusage(RUSAGE_SELF, &usage) == 0) {
         process->cpu_user_us = time_us(usage.ru_utime);
         process->cpu_system_us = time_us(usage.ru_stime);

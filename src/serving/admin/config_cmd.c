@@ -180,24 +180,6 @@ static bool set_pairs(struct call *c, struct settings *s)
     return true;
 }
 
-/* The settings are the node's from now on. */
-static void publish(struct call *c, struct settings *fresh)
-{
-    struct settings *old = c->node->settings;
-    __atomic_store_n(&c->node->settings, fresh, __ATOMIC_RELEASE);
-    for (unsigned i = 0; i < c->node->shards; i++)
-        if (call_front(c, i) != NULL) {
-            call_front(c, i)->settings = fresh;
-            notices_follow(call_front(c, i));
-        }
-    if (c->node->hooks.config_changed != NULL)
-        c->node->hooks.config_changed(c->node->hooks.ctx);
-    struct front_group *group = c->front->group;
-    settings_unref(group->retired[group->retired_next]);
-    group->retired[group->retired_next] = old;
-    group->retired_next = (group->retired_next + 1) % SETTINGS_RETIRED;
-}
-
 /* In a cluster the events are wanted of all nodes: its log keeps them. */
 static void set_events(struct call *c)
 {
@@ -231,7 +213,7 @@ void cmd_config_set(struct call *c)
         settings_unref(fresh);
         return;
     }
-    publish(c, fresh);
+    front_group_publish(c->front->group, fresh);
     reply_ok(c);
 }
 

@@ -52,7 +52,7 @@ struct shard_thread_shared {
     _Atomic uint64_t grown_bytes;          /* by all tables, since a shard checked the heap */
     atomic_uint clients;                   /* connected, all threads */
     atomic_uint clients_max;               /* what descriptors allow, beside max-clients */
-    uint64_t client_output_bytes;          /* what client-output-memory 0 means; 0: no limit */
+    _Atomic uint64_t client_output_bytes;  /* what client-output-memory 0 means; 0: no limit */
     bool core_each;                        /* there are more cores than shards */
     bool io_uring;                         /* for clients' connections, if a thread can have it */
     void (*shutdown)(void *ctx, bool now); /* from any thread */

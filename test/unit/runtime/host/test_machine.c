@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include <cmocka.h>
@@ -78,6 +79,33 @@ static void test_version_1(void **state)
            GIB, 3);
 }
 
+static void test_limits_of_hidden_groups(void **state)
+{
+    expect((struct file[]){{"proc/self/cgroup", "0::/"},
+                           {"sys/fs/cgroup/memory.max", "max"},
+                           {"proc/meminfo", "MemTotal:        2097152 kB\nMemFree: 9 kB"},
+                           {0}},
+           2 * GIB, 32);
+    expect((struct file[]){{"proc/self/cgroup", "4:memory:/ecs/task/1"},
+                           {"sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712"},
+                           {"sys/fs/cgroup/memory/memory.stat",
+                            "rss 9\nhierarchical_memory_limit 1073741824"},
+                           {"proc/meminfo", "MemTotal:        2097152 kB"},
+                           {0}},
+           GIB, 32);
+}
+
+static void test_a_lack_of_descriptors_lifts_no_limit(void **state)
+{
+    struct rlimit files;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &files), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, files.rlim_max}), 0);
+    uint64_t starved = machine_memory_bytes();
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &files), 0);
+    assert_int_equal(starved, 0);
+    assert_int_equal(machine_memory_bytes(), machine_probe().memory_bytes);
+}
+
 static void test_no_limits(void **state)
 {
     expect((struct file[]){{0}}, 64 * GIB, 32);
@@ -97,6 +125,8 @@ int main(void)
         cmocka_unit_test(test_container),
         cmocka_unit_test(test_the_least_of_all_levels),
         cmocka_unit_test(test_version_1),
+        cmocka_unit_test(test_limits_of_hidden_groups),
+        cmocka_unit_test(test_a_lack_of_descriptors_lifts_no_limit),
         cmocka_unit_test(test_no_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
