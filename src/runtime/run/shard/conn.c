@@ -32,6 +32,8 @@
 #define STALL_US         1000000 /* a client that takes no byte for so long has stopped reading */
 #define STALL_LONG_US    5000000 /* by then all that stopped at the same time have been noticed */
 #define PARTS_SHARE      4 /* replies on their way between shards get a fourth of the limit on top */
+#define UNSENT_PART      4096       /* of the machine, for each socket */
+#define UNSENT_BYTES_MAX (4u << 20) /* the kernel's own default limit */
 
 struct conn {
     struct loop_socket socket;
@@ -525,6 +527,15 @@ static void socket_options(const struct settings *s, int fd)
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
 }
 
+/* Replies that wait in a socket count towards the container's limit, but not towards
+ * client-output-memory. Bytes in flight are not limited, so a distant client is not slowed. */
+static void limit_unsent(const struct node *node, int fd)
+{
+    uint64_t bytes = metrics_read(&node->large.machine_bytes) / UNSENT_PART;
+    if (bytes < UNSENT_BYTES_MAX)
+        setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){(int)bytes}, sizeof(int));
+}
+
 static const char too_many[] = "-ERR max number of clients reached\r\n";
 static const char denied[] =
     "-DENIED Torc is running in protected mode because no password is set. In this mode "
@@ -589,6 +600,7 @@ bool conn_count_in(struct shard_thread *t, int fd)
         return false;
     }
     socket_options(s, fd);
+    limit_unsent(t->shared->node, fd);
     metrics_add(&t->metrics->connections_received, 1);
     metrics_add(&t->metrics->connected_clients, 1);
     return true;
