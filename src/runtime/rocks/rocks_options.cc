@@ -39,7 +39,7 @@ bool rocks_recovers(rocksdb_t *db)
 
 bool rocks_recovery_enables_deletions(void)
 {
-    return ROCKSDB_MAJOR < 9;
+    return ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR < 809;
 }
 
 void rocks_delete_obsolete_files(rocksdb_t *db)

@@ -16,7 +16,7 @@ void rocks_options_set(rocksdb_t *db, const char *name, const char *value, char 
 /* Whether a RocksDB thread is trying to recover from a failed write. */
 bool rocks_recovers(rocksdb_t *db);
 /* Whether the recovery from a failed manifest expects file deletions to be disabled, and enables
- * them. Later versions would leave them disabled. */
+ * them. From version 8.9 on it would leave them disabled. */
 bool rocks_recovery_enables_deletions(void);
 /* Deletes the files that nothing uses any more, unless a checkpoint is being taken. */
 void rocks_delete_obsolete_files(rocksdb_t *db);
