@@ -9,7 +9,7 @@
 
 static void set(uint64_t *to, uint64_t value)
 {
-    __atomic_store_n(to, value, __ATOMIC_RELAXED);
+    __atomic_store_n(to, value, __ATOMIC_RELEASE);
 }
 
 static struct node_part *part_of(const struct groups *gs, uint32_t partition)

@@ -97,9 +97,10 @@ struct shard_metrics {
 #undef X
 };
 
+/* Acquire: some fields, such as the time of a report, say that others have been stored. */
 static inline uint64_t metrics_read(const uint64_t *counter)
 {
-    return __atomic_load_n(counter, __ATOMIC_RELAXED);
+    return __atomic_load_n(counter, __ATOMIC_ACQUIRE);
 }
 
 /* Only by the owner. */

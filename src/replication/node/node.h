@@ -423,9 +423,10 @@ static inline uint32_t node_keyspace(const struct node *node, unsigned db)
     return __atomic_load_n(&node->keyspaces.id[db], __ATOMIC_RELAXED);
 }
 
+/* Acquire: ids and homes that are read after it are at least as new as this version. */
 static inline uint64_t node_keyspaces_version(const struct node *node)
 {
-    return __atomic_load_n(&node->keyspaces.version, __ATOMIC_RELAXED);
+    return __atomic_load_n(&node->keyspaces.version, __ATOMIC_ACQUIRE);
 }
 
 static inline uint16_t node_home(const struct node *node, unsigned db)

@@ -95,7 +95,9 @@ void committer_publish(struct committer *c)
 {
     atomic_store_explicit(&c->end_lsn, log_end_lsn(c->log), memory_order_release);
     atomic_store_explicit(&c->data_lsn, log_data_lsn(c->log), memory_order_relaxed);
-    atomic_store_explicit(&c->synced_lsn, log_synced_lsn(c->log), memory_order_release);
+    /* Sequentially consistent, as is its load: a shard that goes to sleep sees it, or is woken. */
+    if (committer_synced_lsn(c) != log_synced_lsn(c->log))
+        atomic_store(&c->synced_lsn, log_synced_lsn(c->log));
     atomic_store_explicit(&c->small_fits, shares_fit(c), memory_order_relaxed);
     if (committer_spare_wanted(c))
         pthread_cond_signal(&c->keep_due);
@@ -250,8 +252,7 @@ uint64_t committer_data_lsn(struct committer *c)
 
 uint64_t committer_synced_lsn(const struct committer *c)
 {
-    return atomic_load_explicit(&((struct committer *)(uintptr_t)c)->synced_lsn,
-                                memory_order_acquire);
+    return atomic_load(&c->synced_lsn);
 }
 
 void committer_stats(struct committer *c, struct committer_stats *ret_stats)

@@ -152,7 +152,7 @@ void tier_alarm_publish(struct tier_alarm *a, const char *data_dir, struct node 
     }
     __atomic_store_n(&node->level0_files, a->level0_files, __ATOMIC_RELAXED);
     __atomic_store_n(&node->damaged_file, a->damaged[0], __ATOMIC_RELAXED);
-    __atomic_store_n(&node->damaged_files, a->damaged_count, __ATOMIC_RELAXED);
+    __atomic_store_n(&node->damaged_files, a->damaged_count, __ATOMIC_RELEASE);
     pthread_mutex_unlock(&a->lock);
 }
 

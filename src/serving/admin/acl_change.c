@@ -104,7 +104,7 @@ static bool has_heard(const struct following *w)
     if (w->again)
         return cluster_state_epoch(f->shard->view->state) >= w->epoch;
     for (unsigned i = 0; i < f->node->shards; i++)
-        if (__atomic_load_n(&f->group->fronts[i]->users_epoch, __ATOMIC_RELAXED) < w->epoch)
+        if (__atomic_load_n(&f->group->fronts[i]->users_epoch, __ATOMIC_ACQUIRE) < w->epoch)
             return false;
     return true;
 }

@@ -183,7 +183,7 @@ static uint64_t log_end(struct call *c)
 static void info_persistence(struct call *c, struct buffer *out, const struct figures *f)
 {
     const struct front_saves *saves = &c->front->group->saves;
-    uint64_t started_ms = __atomic_load_n(&saves->started_ms, __ATOMIC_RELAXED);
+    uint64_t started_ms = __atomic_load_n(&saves->started_ms, __ATOMIC_ACQUIRE);
     bool good = __atomic_load_n(&c->node->save_status, __ATOMIC_RELAXED) == 0;
     line(out, "loading", node_loading(c->node));
     lines_zero(out, "async_loading current_cow_peak current_cow_size current_cow_size_age "

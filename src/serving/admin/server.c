@@ -171,7 +171,7 @@ static void save_done(struct node_snapshot *snapshot, int st)
     __atomic_store_n(&saves->took_ms, now_ms > started_ms ? now_ms - started_ms : 0,
                      __ATOMIC_RELAXED);
     __atomic_store_n(&save->group->node->save_status, st, __ATOMIC_RELAXED);
-    __atomic_store_n(&saves->started_ms, 0, __ATOMIC_RELAXED);
+    __atomic_store_n(&saves->started_ms, 0, __ATOMIC_RELEASE);
     __atomic_fetch_add(&saves->done, 1, __ATOMIC_RELAXED);
     struct call *c = save->c;
     free(save);

@@ -289,7 +289,7 @@ static void users_follow(struct front *f, const struct cluster_view *view)
     CHECK(users_decode(bytes, &users) == 0); /* the state was looked at */
     unconfirmed_follow_users(f, users);
     permit_follow(f, users, NULL);
-    __atomic_store_n(&f->users_epoch, epoch, __ATOMIC_RELAXED); /* ACL SETUSER waits for it */
+    __atomic_store_n(&f->users_epoch, epoch, __ATOMIC_RELEASE); /* ACL SETUSER waits for it */
     if (f->shard->id == 0)
         users_store(f, users, NULL, NULL); /* for the next start, before anything is heard */
     users_unref(users);

@@ -254,7 +254,7 @@ bool auth_needed(const struct node *node)
 
 bool auth_known(const struct node *node)
 {
-    return !__atomic_load_n(&node->users_told, __ATOMIC_RELAXED);
+    return !__atomic_load_n(&node->users_told, __ATOMIC_ACQUIRE);
 }
 
 bool auth_matches(const struct node *node, struct slice password)

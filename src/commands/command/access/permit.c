@@ -326,7 +326,7 @@ static void tell_node(const struct front *f, struct users *users)
 {
     const struct user *u = users->preset;
     __atomic_store_n(&f->node->door, !u->on || !u->no_password, __ATOMIC_RELAXED);
-    __atomic_store_n(&f->node->users_told, !users_untouched(users), __ATOMIC_RELAXED);
+    __atomic_store_n(&f->node->users_told, !users_untouched(users), __ATOMIC_RELEASE);
     if (f->shard->id == 0 && f->node->hooks.users_changed != NULL)
         f->node->hooks.users_changed(f->node->hooks.ctx, users);
 }

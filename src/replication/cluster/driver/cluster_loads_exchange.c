@@ -17,7 +17,7 @@
 
 static void set(uint64_t *at, uint64_t value)
 {
-    __atomic_store_n(at, value, __ATOMIC_RELAXED);
+    __atomic_store_n(at, value, __ATOMIC_RELEASE);
 }
 
 unsigned cluster_loads_put(struct cluster *c, struct buffer *out)

@@ -566,7 +566,7 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
 /* Checks this node's local faults. A standalone node has no others. */
 static void judge_node(const struct cluster_facts *f, bool alone, struct cluster_health *h)
 {
-    const char *awaited = __atomic_load_n(&f->node->awaited_name, __ATOMIC_RELAXED);
+    const char *awaited = __atomic_load_n(&f->node->awaited_name, __ATOMIC_ACQUIRE);
     unsigned long long replayed = __atomic_load_n(&f->node->replayed, __ATOMIC_RELAXED);
     if (awaited != NULL)
         add_reason(h, "down", "this node waits for an address of advertise-host %s", awaited);
@@ -595,7 +595,7 @@ static void judge_node(const struct cluster_facts *f, bool alone, struct cluster
 static void judge_damage(const struct cluster_facts *f, struct cluster_health *h)
 {
     char name[COLD_FILE_PATH_BYTES] = "in rocks/", others[40] = "";
-    unsigned long long count = __atomic_load_n(&f->node->damaged_files, __ATOMIC_RELAXED);
+    unsigned long long count = __atomic_load_n(&f->node->damaged_files, __ATOMIC_ACQUIRE);
     unsigned long long number = __atomic_load_n(&f->node->damaged_file, __ATOMIC_RELAXED);
     if (f->node->damage != NULL && DAMAGE_GET(f->node->damage->failing)) {
         h->stands |= h->reason_count == 0;

@@ -10,12 +10,12 @@
 
 static inline void set(uint64_t *to, uint64_t value)
 {
-    __atomic_store_n(to, value, __ATOMIC_RELAXED);
+    __atomic_store_n(to, value, __ATOMIC_RELEASE);
 }
 
 static inline uint64_t get(const uint64_t *from)
 {
-    return __atomic_load_n(from, __ATOMIC_RELAXED);
+    return __atomic_load_n(from, __ATOMIC_ACQUIRE);
 }
 
 /* Consumes a u16 count and that many rows from *body. Returns false if *body is too short. */

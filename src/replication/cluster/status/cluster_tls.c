@@ -30,7 +30,7 @@ static void count_in(const struct cluster_facts *f, uint64_t node, int64_t expir
 int64_t cluster_certificate_own(const struct node *node)
 {
     const struct node_load *own = &node->loads[0];
-    if (__atomic_load_n(&own->told_us, __ATOMIC_RELAXED) == 0)
+    if (__atomic_load_n(&own->told_us, __ATOMIC_ACQUIRE) == 0)
         return -1;
     return __atomic_load_n(&own->values[NODE_LOAD_certificate_expires_s], __ATOMIC_RELAXED);
 }

@@ -155,7 +155,7 @@ int server_advertise_wait(struct server *server)
     server_advertise_tick(server);
     if (a == NULL || a->told.len > 0)
         return 0;
-    __atomic_store_n(&node->awaited_name, a->name, __ATOMIC_RELAXED);
+    __atomic_store_n(&node->awaited_name, a->name, __ATOMIC_RELEASE);
     while (a->told.len == 0) {
         if (server_stop_awaited(server))
             return ST_CLOSED;

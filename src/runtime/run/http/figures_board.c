@@ -220,8 +220,8 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
         cluster_usage_store(own, db,
                             (struct node_usage){f->keyspaces[db].incarnation, f->node.db[db].keys,
                                                 f->keyspaces[db].bytes, !f->node.db[db].exact});
-    __atomic_store_n(&own->has_usage, f->counted, __ATOMIC_RELAXED);
-    __atomic_store_n(&own->told_us, f->at_us, __ATOMIC_RELAXED);
+    __atomic_store_n(&own->has_usage, f->counted, __ATOMIC_RELEASE);
+    __atomic_store_n(&own->told_us, f->at_us, __ATOMIC_RELEASE);
 }
 
 static void publish(struct figures_board *b, uint64_t now_us)

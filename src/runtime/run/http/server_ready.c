@@ -35,7 +35,7 @@ bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES])
 static bool is_running(struct server *server, char why[SERVER_WHY_BYTES])
 {
     const struct node *node = server->shared.node;
-    const char *awaited = __atomic_load_n(&node->awaited_name, __ATOMIC_RELAXED);
+    const char *awaited = __atomic_load_n(&node->awaited_name, __ATOMIC_ACQUIRE);
     uint64_t replayed = __atomic_load_n(&node->replayed, __ATOMIC_RELAXED);
     if (atomic_load(&server->stop))
         snprintf(why, SERVER_WHY_BYTES, "this node is about to stop");
