@@ -32,6 +32,9 @@ include(deploy/hardening.cmake)
 add_compile_definitions(_GNU_SOURCE TORC_VERSION="${PROJECT_VERSION}")
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|amd64")
   add_compile_options(-msse4.2)
+else()
+  # Replicas must compute what those on x86-64 do: there a char has a sign, and a * b + c is rounded twice.
+  add_compile_options(-fsigned-char -ffp-contract=off)
 endif()
 if(TORC_SANITIZE)
   # Without optimization the simulated clusters take three times as long. -g1: lines, for reports.
@@ -67,6 +70,7 @@ find_program(PROTOC_C NAMES protoc-c REQUIRED)
 set(ROCKSDB_STDCXX stdc++)
 if(TORC_ROCKSDB)
   find_library(ROCKSDB_STATIC NAMES librocksdb.a PATHS ${TORC_ROCKSDB}/lib NO_DEFAULT_PATH REQUIRED)
+  set(ROCKSDB_INCLUDE ${TORC_ROCKSDB}/include)
   # Only RocksDB's headers are taken from there, not those of other libraries beside them.
   file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/generated)
   file(CREATE_LINK ${TORC_ROCKSDB}/include/rocksdb ${CMAKE_BINARY_DIR}/generated/rocksdb SYMBOLIC)
@@ -76,7 +80,9 @@ if(TORC_ROCKSDB)
   endif()
 else()
   find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
+  find_path(ROCKSDB_INCLUDE NAMES rocksdb/version.h REQUIRED)
 endif()
+include(src/runtime/rocks/version.cmake)
 include(src/runtime/rocks/wraps.cmake)
 set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
 
@@ -259,6 +265,10 @@ set(TORC_TEST_ENVIRONMENT "")
 if(TORC_SANITIZE MATCHES "thread")
   set(TORC_TEST_TIMEOUT_S 3600) # tests take up to twenty times as long
   set(TORC_TEST_ENVIRONMENT "TSAN_OPTIONS=ignore_noninstrumented_modules=1")
+endif()
+
+if(CMAKE_CROSSCOMPILING_EMULATOR)
+  include(test/arm/emulated.cmake)
 endif()
 
 # gold links the hundreds of tests faster than ld.

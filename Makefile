@@ -18,7 +18,12 @@ build: configure ## torcd and torc, in build/release
 .PHONY: configure
 configure:
 	tools/deps build
-	cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) -DTORC_WERROR=$(WERROR) --log-level=WARNING
+ifeq ($(PRESET),arm64)
+	tools/deps arm64
+	tools/sysroot build/arm64-sysroot
+endif
+	@cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) -DTORC_WERROR=$(WERROR) --log-level=WARNING || \
+	  { echo "docs/server.md lists what the build needs. To run Torc in containers instead: make docker-run" >&2; exit 1; }
 
 .PHONY: run
 run: build ## three nodes as one cluster, until Ctrl-C (ARGS passes flags of torcd; CLUSTER_PORT=7500 chooses other ports)
@@ -78,6 +83,15 @@ test-all: ## the three tiers
 test test-core test-faults test-ecosystem test-all:
 	$(prepare_tiers)
 	TORC_BUILD=$(BUILD) test/run $(TIERS:%=--tier %) $(SUITES)
+
+.PHONY: test-arm
+test-arm: build ## an arm64 build under qemu-user: unit tests, released data, a cluster of both architectures (SUITES="released mixed")
+	tools/deps test
+	$(if $(filter mixed,$(or $(SUITES),mixed)),test/build-releases)
+	@$(MAKE) --no-print-directory build PRESET=arm64 BUILD=build/arm64
+	$(if $(filter unit,$(or $(SUITES),unit)),cmake --build build/arm64 --target units)
+	NATIVE_TORCD=$(abspath $(BUILD))/torcd TORC_BUILD=build/arm64/emulated TORC_TEST_SUITES=$(CURDIR)/test/arm/suites \
+	  SUITE_JOBS=1 SUITE_SECONDS_MAX=10800 test/run $(SUITES)
 
 .PHONY: check
 check: configure ## format, include rules, headers, core symbols, generated files, linters
@@ -167,7 +181,7 @@ install: build ## PREFIX=/usr/local DESTDIR=
 .PHONY: package
 # Programs and package have one name, and the same commit gives the same files.
 package: export SOURCE_DATE_EPOCH := $(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct 2>/dev/null || date +%s))
-package: build ## a .deb and a tarball, in build/release/package
+package: build ## a .deb and a tarball, in build/release/package (PRESET=arm64: for arm64, in build/arm64/package)
 	tools/deps package
 	cmake --build $(BUILD) --target portable
 	TORC_BUILD=$(BUILD) tools/package

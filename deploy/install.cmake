@@ -28,6 +28,7 @@ install(CODE "
   set(deploy \"${CMAKE_SOURCE_DIR}/deploy\")
   set(unit \"${CMAKE_BINARY_DIR}/torcd.service\")
   set(build \"${CMAKE_BINARY_DIR}\")
+  set(ENV{SYSROOT} \"${CMAKE_SYSROOT}\") # for tools/licenses
   set(doc \"${CMAKE_INSTALL_DOCDIR}\")
   set(bin \"${CMAKE_INSTALL_BINDIR}\")
   set(etc \"${CMAKE_INSTALL_SYSCONFDIR}\")")
