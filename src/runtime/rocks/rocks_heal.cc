@@ -424,7 +424,7 @@ struct tier_damage *rocks_heal_begin(rocksdb_options_t *options, const char *pat
     h->ctx = ctx;
     h->damage = static_cast<tier_damage *>(mem_zalloc(sizeof(tier_damage)));
     options->rep.listeners.push_back(std::make_shared<listener>());
-#if ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR >= 805
+#if ROCKSDB_MAJOR * 100 + ROCKSDB_MINOR >= 806
     /* A table with a dead hole yields fewer rows than its properties count. */
     options->rep.compaction_verify_record_count = false;
 #endif
