@@ -68,6 +68,7 @@ find_library(LUA_STATIC NAMES liblua5.1.a REQUIRED)
 find_library(PROTOBUF_C_STATIC NAMES libprotobuf-c.a REQUIRED)
 find_program(PROTOC_C NAMES protoc-c REQUIRED)
 set(ROCKSDB_STDCXX stdc++)
+set(ROCKSDB_SNAPPY snappy)
 if(TORC_ROCKSDB)
   find_library(ROCKSDB_STATIC NAMES librocksdb.a PATHS ${TORC_ROCKSDB}/lib NO_DEFAULT_PATH REQUIRED)
   set(ROCKSDB_INCLUDE ${TORC_ROCKSDB}/include)
@@ -78,13 +79,16 @@ if(TORC_ROCKSDB)
   if(EXISTS ${TORC_ROCKSDB}/lib/libstdc++.so) # it was built by another compiler
     set(ROCKSDB_STDCXX ${TORC_ROCKSDB}/lib/libstdc++.so)
   endif()
+  if(EXISTS ${TORC_ROCKSDB}/lib/libsnappy.so) # its functions differ between versions
+    set(ROCKSDB_SNAPPY ${TORC_ROCKSDB}/lib/libsnappy.so)
+  endif()
 else()
   find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
   find_path(ROCKSDB_INCLUDE NAMES rocksdb/version.h REQUIRED)
 endif()
 include(src/runtime/rocks/version.cmake)
 include(src/runtime/rocks/wraps.cmake)
-set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
+set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} ${ROCKSDB_SNAPPY} z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
 
 add_custom_target(libraries) # all of src but the programs
 add_custom_target(programs)  # what a user runs
@@ -276,6 +280,9 @@ include(CheckLinkerFlag)
 check_linker_flag(CXX -fuse-ld=gold TORC_HAS_GOLD)
 if(TORC_HAS_GOLD)
   set(TORC_TEST_LINKER -fuse-ld=gold)
+  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "aarch64")
+    list(APPEND TORC_TEST_LINKER -mno-fix-cortex-a53-843419) # gold can crash in this workaround
+  endif()
 endif()
 
 # Tests spend their time in the libraries, so their own code is compiled and linked cheaply. The

@@ -8,8 +8,11 @@ endif()
 
 set(static ${CMAKE_BINARY_DIR}/static)
 file(MAKE_DIRECTORY ${static})
+if(CMAKE_SYSROOT)
+  set(sysroot_option --sysroot=${CMAKE_SYSROOT})
+endif()
 foreach(name bsd bz2 crypto edit jansson jemalloc lz4 md murmurhash nghttp2 snappy sodium ssl stdc++ tinfo uring xxhash z zstd)
-  execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=lib${name}.a
+  execute_process(COMMAND ${CMAKE_CXX_COMPILER} ${sysroot_option} -print-file-name=lib${name}.a
     OUTPUT_VARIABLE file OUTPUT_STRIP_TRAILING_WHITESPACE)
   file(CREATE_LINK ${file} ${static}/lib${name}.a SYMBOLIC)
 endforeach()

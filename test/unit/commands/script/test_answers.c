@@ -39,6 +39,10 @@ static void test_answers(void **state)
             world_forget(&w);
             world_run(&w, slice_make(a->script, a->script_len), &reply);
             struct slice expected = slice_make(a->replies[version], a->lens[version]);
+#ifdef __aarch64__ /* The replies were recorded on x86-64, where 0/0 has the sign bit set. */
+            if (slice_equal(expected, slice_str("$4\r\n-nan\r\n")))
+                expected = slice_str("$3\r\nnan\r\n");
+#endif
             if (slice_equal(buffer_slice(&reply), expected))
                 continue;
             different++;
