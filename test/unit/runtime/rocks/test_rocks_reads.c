@@ -1,4 +1,5 @@
 /* Rows that the system has in memory are read by who can't wait, and no others. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,6 +7,7 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -167,8 +169,15 @@ static bool drop_pages(struct fixture *f)
     return left == 0;
 }
 
+static void need_preadv2(void)
+{
+    if (syscall(SYS_preadv2, -1, NULL, 0, 0, 0, 0) < 0 && errno == ENOSYS)
+        skip_because("this system has no preadv2(), as under qemu-user");
+}
+
 static void test_from_memory(void **state)
 {
+    need_preadv2();
     struct fixture f;
     start(&f);
     load_pages(&f);
@@ -225,6 +234,7 @@ static void test_from_disk(void **state)
 /* What is wrong with a file is told by the read that waits, and only while it is wrong. */
 static void test_short_file(void **state)
 {
+    need_preadv2();
     struct fixture f;
     BUFFER_AUTO struct buffer all = {0};
     start(&f);
