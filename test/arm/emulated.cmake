@@ -11,3 +11,4 @@ endforeach()
 file(WRITE ${emulated}/CTestTestfile.cmake "subdirs([=[${CMAKE_BINARY_DIR}]=])\n")
 
 set(TORC_TEST_TIMEOUT_S 3600)
+list(APPEND TORC_TEST_ENVIRONMENT TORC_TEST_EMULATED=1)

@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "base/logger.h"
 #include "host/log_file.h"
+#include "support/skip.h"
 
 #define LINES 300 /* less than a pipe holds */
 
@@ -99,6 +100,8 @@ static void test_all_lines_are_there(void **state)
 
 static void test_it_ends_though_nobody_reads(void **state)
 {
+    if (getenv("TORC_TEST_EMULATED") != NULL)
+        skip_because("qemu-user reports the signal to the full pipe, and waits for ever");
     int status = end_of(end_check, true);
     assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
     status = end_of(end_refused, true);

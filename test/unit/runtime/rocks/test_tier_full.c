@@ -301,8 +301,10 @@ static void all_cases(enum way way)
 {
     unsigned calls = some_cases(TO_KILL, NEVER, 1);
     assert_true(calls > 10 * ROUNDS);
-    for (unsigned first = 0; first < calls; first += AT_ONCE)
-        some_cases(way, first, calls - first < AT_ONCE ? calls - first : AT_ONCE);
+    /* An emulator translates RocksDB again in each process, so there the cases compute. */
+    unsigned at_once = getenv("TORC_TEST_EMULATED") != NULL ? 4 : AT_ONCE;
+    for (unsigned first = 0; first < calls; first += at_once)
+        some_cases(way, first, calls - first < at_once ? calls - first : at_once);
 }
 
 static void test_once(void **state)
