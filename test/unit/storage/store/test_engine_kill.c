@@ -122,6 +122,8 @@ static void kill_check(const char *dir, const struct progress *progress, const u
 
 static void test_killed_over_rocks(void **state)
 {
+    if (getenv("TORC_TEST_EMULATED") != NULL)
+        skip_because("qemu-user 7.2 aborts when the child of a process with threads starts one");
 #ifdef __SANITIZE_THREAD__
     skip_because("ThreadSanitizer allows no threads in the child of a process with threads");
 #endif

@@ -318,6 +318,8 @@ static void child(const char *dir, uint64_t step)
 
 static void test_kill_at_every_step_rocks(void **state)
 {
+    if (getenv("TORC_TEST_EMULATED") != NULL)
+        skip_because("qemu-user 7.2 aborts when the child of a process with threads starts one");
 #ifdef __SANITIZE_THREAD__
     skip_because("ThreadSanitizer allows no threads in the child of a process with threads");
 #endif
