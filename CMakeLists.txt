@@ -32,6 +32,9 @@ include(deploy/hardening.cmake)
 add_compile_definitions(_GNU_SOURCE TORC_VERSION="${PROJECT_VERSION}")
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|amd64")
   add_compile_options(-msse4.2)
+else()
+  # Replicas must compute what those on x86-64 do: there a char has a sign, and a * b + c is rounded twice.
+  add_compile_options(-fsigned-char -ffp-contract=off)
 endif()
 if(TORC_SANITIZE)
   # Without optimization the simulated clusters take three times as long. -g1: lines, for reports.
@@ -65,8 +68,10 @@ find_library(LUA_STATIC NAMES liblua5.1.a REQUIRED)
 find_library(PROTOBUF_C_STATIC NAMES libprotobuf-c.a REQUIRED)
 find_program(PROTOC_C NAMES protoc-c REQUIRED)
 set(ROCKSDB_STDCXX stdc++)
+set(ROCKSDB_SNAPPY snappy)
 if(TORC_ROCKSDB)
   find_library(ROCKSDB_STATIC NAMES librocksdb.a PATHS ${TORC_ROCKSDB}/lib NO_DEFAULT_PATH REQUIRED)
+  set(ROCKSDB_INCLUDE ${TORC_ROCKSDB}/include)
   # Only RocksDB's headers are taken from there, not those of other libraries beside them.
   file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/generated)
   file(CREATE_LINK ${TORC_ROCKSDB}/include/rocksdb ${CMAKE_BINARY_DIR}/generated/rocksdb SYMBOLIC)
@@ -74,11 +79,16 @@ if(TORC_ROCKSDB)
   if(EXISTS ${TORC_ROCKSDB}/lib/libstdc++.so) # it was built by another compiler
     set(ROCKSDB_STDCXX ${TORC_ROCKSDB}/lib/libstdc++.so)
   endif()
+  if(EXISTS ${TORC_ROCKSDB}/lib/libsnappy.so) # its functions differ between versions
+    set(ROCKSDB_SNAPPY ${TORC_ROCKSDB}/lib/libsnappy.so)
+  endif()
 else()
   find_library(ROCKSDB_STATIC NAMES librocksdb.a REQUIRED)
+  find_path(ROCKSDB_INCLUDE NAMES rocksdb/version.h REQUIRED)
 endif()
+include(src/runtime/rocks/version.cmake)
 include(src/runtime/rocks/wraps.cmake)
-set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} snappy z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
+set(ROCKSDB_LIBS ${ROCKSDB_WRAPS} ${ROCKSDB_STATIC} ${ROCKSDB_SNAPPY} z bz2 lz4 zstd Threads::Threads dl ${ROCKSDB_STDCXX})
 
 add_custom_target(libraries) # all of src but the programs
 add_custom_target(programs)  # what a user runs
@@ -261,11 +271,18 @@ if(TORC_SANITIZE MATCHES "thread")
   set(TORC_TEST_ENVIRONMENT "TSAN_OPTIONS=ignore_noninstrumented_modules=1")
 endif()
 
+if(CMAKE_CROSSCOMPILING_EMULATOR)
+  include(test/arm/emulated.cmake)
+endif()
+
 # gold links the hundreds of tests faster than ld.
 include(CheckLinkerFlag)
 check_linker_flag(CXX -fuse-ld=gold TORC_HAS_GOLD)
 if(TORC_HAS_GOLD)
   set(TORC_TEST_LINKER -fuse-ld=gold)
+  if(CMAKE_SYSTEM_PROCESSOR STREQUAL "aarch64")
+    list(APPEND TORC_TEST_LINKER -mno-fix-cortex-a53-843419) # gold can crash in this workaround
+  endif()
 endif()
 
 # Tests spend their time in the libraries, so their own code is compiled and linked cheaply. The
