@@ -23,7 +23,7 @@ struct entry {
 
 static const struct entry entries[] = {
 #define ROW(row_container, name, does, arity, flags, first, last, step, access, group, since, \
-            complexity, summary, syntax)                                                      \
+            complexity, summary, syntax, ...)                                                 \
     {name, group, since, complexity, summary, syntax, row_container},
 #define CMD(...)               ROW(false, __VA_ARGS__)
 #define CONTAINER(...)         ROW(true, __VA_ARGS__)

@@ -100,7 +100,7 @@ uint32_t categories_derive(const struct command *cmd)
         "etcd|init", "flushall", "flushdb",     "info",   "keys",
         "list",      "restore",  "restorerows", "swapdb",
     };
-    uint32_t flags = cmd->flags;
+    uint64_t flags = cmd->flags;
     uint32_t bits = of_group(cmd, cmd->sub_count > 0 && cmd->does == DO_none);
     if (named_in(cmd->name, keyspace, ARRAY_SIZE(keyspace)))
         bits |= 1u << CATEGORY_KEYSPACE;

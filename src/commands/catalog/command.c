@@ -5,10 +5,16 @@
 
 #include "base/number.h"
 #include "catalog/category.h"
+#include "wire/version.h"
+
+#define RUN_NEEDS(NAME)            .run_feature = WIRE_FEATURE_##NAME
+#define RULE_NEEDS(NAME)           .rule_feature = WIRE_FEATURE_##NAME
+#define NEEDS(NAME)                RUN_NEEDS(NAME), RULE_NEEDS(NAME)
+#define RULE_AWAITS(NAME, instead) RULE_NEEDS(NAME), .rule_instead = (instead)
 
 static const struct command rows[] = {
 #define ROW(row_name, row_does, row_arity, row_flags, row_first, row_last, row_step, row_access, \
-            row_group, row_since, row_complexity, row_summary, row_syntax)                       \
+            row_group, row_since, row_complexity, row_summary, row_syntax, ...)                  \
     {.name = (row_name),                                                                         \
      .does = DO_##row_does,                                                                      \
      .screened = DO_##row_does == DO_none,                                                       \
@@ -22,7 +28,8 @@ static const struct command rows[] = {
      .since = (row_since),                                                                       \
      .complexity = (row_complexity),                                                             \
      .summary = (row_summary),                                                                   \
-     .syntax = (row_syntax)},
+     .syntax = (row_syntax),                                                                     \
+     __VA_ARGS__},
 #define CMD(...)            ROW(__VA_ARGS__)
 #define CONTAINER(...)      ROW(__VA_ARGS__)
 #define SUB(container, ...) ROW(__VA_ARGS__)
@@ -111,6 +118,23 @@ static uint8_t access_of(const struct command *cmd, unsigned n)
     return access;
 }
 
+/* The commands with keys that need no lane. The list is closed: an older replica would skip an
+ * entry with a new name, and the logs of releases must stay readable. */
+static bool may_be_logged(const struct command *cmd)
+{
+    struct slice names = slice_str(
+        "get set setnx setex psetex getset getdel getex mget mset msetnx append strlen getrange "
+        "substr setrange incr decr incrby decrby incrbyfloat lcs setbit getbit bitcount bitpos "
+        "bitop bitfield bitfield_ro del unlink exists type touch expire pexpire expireat "
+        "pexpireat ttl pttl expiretime pexpiretime persist rename renamenx copy move dump restore "
+        "object|encoding object|freq object|idletime object|refcount memory|usage watch eval "
+        "evalsha eval_ro evalsha_ro fcall fcall_ro put read delete batchput cas vget vset vdel");
+    while (names.len > 0)
+        if (slice_equal(slice_word(&names), slice_make(cmd->name, cmd->name_len)))
+            return true;
+    return false;
+}
+
 /* Fills table and index before main(): they never change afterwards. */
 __attribute__((constructor)) static void table_build(void)
 {
@@ -130,6 +154,9 @@ __attribute__((constructor)) static void table_build(void)
         } else {
             container = cmd;
         }
+        if (cmd->first != 0 && !may_be_logged(cmd))
+            cmd->flags |= CMD_LANE;
+        CHECK(cmd->run_feature == 0 || (cmd->flags & CMD_LANE)); /* others pass no gate */
         cmd->key_access[0] = access_of(cmd, 0);
         cmd->key_access[1] = access_of(cmd, UINT_MAX); /* of SORT: the destination */
         uint64_t head = head_of((const uint8_t *)cmd->name, cmd->name_len);
@@ -309,12 +336,20 @@ bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, 
     return false;
 }
 
-bool command_set_compares(const struct slice *argv, int argc)
+unsigned command_set_feature(const struct slice *argv, int argc)
 {
     for (int i = 3; i + 1 < argc; i++)
         if (argv[i].len == strlen("ifeq") && slice_is_word(argv[i], "ifeq"))
-            return true;
-    return false;
+            return WIRE_FEATURE_REDIS_74;
+    return 0;
+}
+
+uint64_t command_features(const struct command *cmd, const struct slice *argv, int argc)
+{
+    unsigned feature = cmd->run_feature;
+    if (cmd->does == DO_set)
+        feature = command_set_feature(argv, argc);
+    return feature != 0 ? UINT64_C(1) << feature : 0;
 }
 
 bool command_reads_headers(const struct command *cmd, const struct slice *argv, int argc)

@@ -49,6 +49,9 @@ enum command_flags {
     CMD_MOVABLE = 1 << 28,  /* its keys are counted by an argument, or follow a word */
     CMD_SIBLINGS = 1 << 29, /* only in keyspaces with SIBLINGS */
     CMD_MOVES = 1 << 30,    /* a worker needs it to get elements: command/reserve.h */
+
+    /* No log entry may hold it. Rows don't set this: see may_be_logged() in command.c. */
+    CMD_LANE = UINT64_C(1) << 31,
 };
 
 enum command_group {
@@ -91,7 +94,8 @@ struct command {
     enum command_does does;
     int16_t arity; /* with the name; negative: at least */
     int16_t first, last, step;
-    uint32_t flags;
+    uint8_t run_feature, rule_feature; /* `builds` in commands.def; 0: none */
+    uint64_t flags;
     uint8_t group;
     uint8_t name_len;
     bool is_sub;
@@ -100,6 +104,7 @@ struct command {
     uint16_t id;
     const char *access; /* of keys, as key specs say it: "RO ACCESS"; one a spec, | between */
     const char *since, *complexity, *summary, *syntax;
+    const char *rule_instead;   /* of RULE_AWAITS(); else NULL */
     const struct command *subs; /* of a container: the rows that follow it in the table */
     uint16_t sub_count;
     uint8_t key_access[2]; /* enum command_access: of the first key; of the others */
@@ -180,8 +185,10 @@ static inline void command_keys_next(struct command_keys *k)
 /* Whether it is a SORT whose BY or GET reads other keys. Their names depend on the elements. */
 bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, int argc);
 
-/* Whether a SET has the option IFEQ. */
-bool command_set_compares(const struct slice *argv, int argc);
+/* A bit for each feature that all members must know to run the command with these options. */
+uint64_t command_features(const struct command *cmd, const struct slice *argv, int argc);
+/* The feature that a SET needs because it compares the old value; 0: none. */
+unsigned command_set_feature(const struct slice *argv, int argc);
 
 /* Whether the command needs only the headers of the strings at its keys (store/key.h). Its handler
  * must then read them with call_read_header(): replicas fetch no more before they run it. */

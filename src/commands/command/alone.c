@@ -77,7 +77,7 @@ bool alone_open(struct session *s, struct call *c)
         return true;
     if (does == DO_at && !inner_at_parse(c, &at))
         return false;
-    uint32_t flag = does == DO_at ? CMD_READONLY : CMD_WRITE;
+    uint64_t flag = does == DO_at ? CMD_READONLY : CMD_WRITE;
     if (!inner_command(s, c, at.from, flag, &inner) || !one_partition(c, &inner))
         return false;
     inner.wrap = does == DO_receipt ? WRAP_RECEIPT : at.says_behind ? WRAP_STALENESS : WRAP_NONE;

@@ -475,7 +475,7 @@ static bool surely_fits(const struct session *s, const struct request *q)
 static inline __attribute__((always_inline)) bool perform(struct session *s, struct call *c,
                                                           uint64_t output_start)
 {
-    const uint32_t may_carry = CMD_SESSION | CMD_OWN; /* another command */
+    const uint64_t may_carry = CMD_SESSION | CMD_OWN; /* another command */
     const struct command *cmd = c->command;
     bool over;
     if (unlikely((cmd->flags & may_carry) == may_carry) && !s->front->clustered &&

@@ -26,7 +26,7 @@
 
 /* --- the command inside --- */
 
-bool inner_command(struct session *s, struct call *c, int from, uint32_t flags,
+bool inner_command(struct session *s, struct call *c, int from, uint64_t flags,
                    struct call *ret_inner)
 {
     struct front *f = s->front;

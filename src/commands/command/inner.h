@@ -10,7 +10,7 @@
 
 /* The command inside, from argv[from] on: of keys, with one of the flags, whatever the partitions.
  * false: replied. */
-bool inner_command(struct session *s, struct call *c, int from, uint32_t flags,
+bool inner_command(struct session *s, struct call *c, int from, uint64_t flags,
                    struct call *ret_inner);
 void inner_crossing(struct call *c); /* its keys are not of one partition */
 

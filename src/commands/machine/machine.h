@@ -151,22 +151,19 @@ enum machine_way {
 
 static inline enum machine_way machine_way_of(const struct command *cmd)
 {
-    if (likely(!(cmd->flags & CMD_NODES)))
-        return cmd->group == GROUP_HYPERLOGLOG || cmd->does == DO_delifeq || cmd->does == DO_msetex
-                   ? MACHINE_BY_LANE
-                   : MACHINE_BY_ENTRY;
-    bool released = cmd->does == DO_rename || cmd->does == DO_renamenx || cmd->does == DO_copy ||
-                    cmd->does == DO_move || cmd->does == DO_dump || cmd->does == DO_restore;
-    return released ? MACHINE_BY_ENTRY_ON_STRINGS : MACHINE_BY_LANE;
+    if (likely(!(cmd->flags & (CMD_LANE | CMD_NODES))))
+        return MACHINE_BY_ENTRY;
+    return cmd->flags & CMD_LANE ? MACHINE_BY_LANE : MACHINE_BY_ENTRY_ON_STRINGS;
 }
 
-/* Whether the command needs WIRE_FEATURE_REDIS_74. It then takes the lane, so that logs hold only
- * rows, and a downgrade stays possible. */
-static inline bool machine_is_recent(const struct command *cmd, const struct slice *argv, int argc)
+/* The way of a new request. A SET with a recent option takes the lane, so that logs hold only its
+ * rows. Older builds do log it, so replicas judge entries by machine_way_of(). */
+static inline enum machine_way machine_way_with(const struct command *cmd, const struct slice *argv,
+                                                int argc)
 {
-    if (cmd->does == DO_set)
-        return argc > 4 && command_set_compares(argv, argc);
-    return cmd->does == DO_delifeq || cmd->does == DO_msetex;
+    if (argc > 4 && cmd->does == DO_set && command_set_feature(argv, argc) != 0)
+        return MACHINE_BY_LANE;
+    return machine_way_of(cmd);
 }
 
 /* A key of the database, with its partition: machine_key_place() makes a place of that. */

@@ -56,7 +56,7 @@ bool machine_next_item(struct machine *m, const struct group *g, const struct ma
     i.argc = (int)argc;
     i.command = r->failed ? NULL : command_resolve(i.argv, i.argc);
     /* Scripts never run on a group's rows, only on an overlay (txn_overlay.h). */
-    uint32_t elsewhere = FLAGS_ELSEWHERE | (g != NULL ? CMD_SCRIPT : 0);
+    uint64_t elsewhere = FLAGS_ELSEWHERE | (g != NULL ? CMD_SCRIPT : 0);
     if (i.command == NULL || i.command->does == DO_none || i.command->first == 0 ||
         (i.command->flags & elsewhere) != 0 || !command_arity_ok(i.command, i.argc))
         return false;

@@ -2,6 +2,7 @@
  *
  * A standalone node changes users with all shards held, and replies once they are stored. In a
  * cluster a change is a command to the cluster log. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -234,53 +235,48 @@ static bool rules_name(struct slice rules, const char *command)
     return false;
 }
 
-/* Refuses rules that older members can't parse. They accept all Redis commands, but not the newer
- * Torc-specific ones. */
+/* A command that the rules name, and whose rule_feature is off; of several, that with the lowest
+ * feature. `awaiting` selects the rows with RULE_AWAITS(), or the others. NULL: none. */
+static const struct command *named_too_early(const struct cluster_view *view, struct slice rules,
+                                             bool awaiting)
+{
+    const struct command *found = NULL;
+    for (const struct command *cmd = command_table; cmd < command_table + command_table_len;
+         cmd++) {
+        if (cmd->rule_feature == 0 || (cmd->rule_instead != NULL) != awaiting ||
+            (cluster_state_features(view->state) >> cmd->rule_feature & 1))
+            continue;
+        if ((found == NULL || cmd->rule_feature < found->rule_feature) &&
+            rules_name(rules, cmd->name))
+            found = cmd;
+    }
+    return found;
+}
+
+/* Refuses rules that older members can't parse, and whose feature no rule may switch on. */
 static bool all_can_read(struct call *c, const struct cluster_view *view, struct slice rules)
 {
-    static const struct {
-        const char *command, *instead;
-        unsigned feature;
-    } newer[] = {{"RESTOREROWS", "@dangerous", WIRE_FEATURE_TYPES},
-                 {"VGET", "@read", WIRE_FEATURE_SIBLINGS},
-                 {"VSET", "@write", WIRE_FEATURE_SIBLINGS},
-                 {"VDEL", "@write", WIRE_FEATURE_SIBLINGS},
-                 {"ETCD", "@read and @write with the key ~store: (~store +@read +@write)",
-                  WIRE_FEATURE_ETCD}};
-    for (size_t i = 0; i < ARRAY_SIZE(newer); i++) {
-        if ((cluster_state_features(view->state) >> newer[i].feature & 1) ||
-            !rules_name(rules, newer[i].command))
-            continue;
-        reply_error(c, "ERR A rule can name %s only once feature %u is on. Until then use %s",
-                    newer[i].command, newer[i].feature, newer[i].instead);
-        return false;
-    }
-    return true;
+    const struct command *cmd = named_too_early(view, rules, true);
+    if (cmd == NULL)
+        return true;
+    char name[UINT8_MAX + 1] = "";
+    for (unsigned i = 0; i < cmd->name_len; i++)
+        name[i] = (char)toupper(cmd->name[i]);
+    reply_error(c, "ERR A rule can name %s only once feature %u is on. Until then use %s", name,
+                cmd->rule_feature, cmd->rule_instead);
+    return false;
 }
 
 /* Returns false if it has proposed a feature that the rules need; the command then runs again. */
 static bool is_prepared_for(struct call *c, const struct cluster_view *view, struct slice rules)
 {
-    static const struct { /* builds without the feature can't parse a rule that names the command */
-        const char *command;
-        uint8_t feature;
-    } recent[] = {{"delifeq", WIRE_FEATURE_REDIS_74},
-                  {"msetex", WIRE_FEATURE_REDIS_74},
-                  {"hgetdel", WIRE_FEATURE_REDIS_74},
-                  {"hpurge", WIRE_FEATURE_REDIS_74},
-                  {"cluster|myshardid", WIRE_FEATURE_REDIS_74},
-                  {"cluster|show", WIRE_FEATURE_REDIS_74},
-                  {"top", WIRE_FEATURE_TOP}};
-    for (size_t i = 0; i < ARRAY_SIZE(recent); i++) {
-        if ((cluster_state_features(view->state) >> recent[i].feature & 1) ||
-            !rules_name(rules, recent[i].command))
-            continue;
-        const struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                                .feature = {.feature = recent[i].feature}};
-        cluster_change_judged(c, &command, on_prepared);
-        return false;
-    }
-    return true;
+    const struct command *cmd = named_too_early(view, rules, false);
+    if (cmd == NULL)
+        return true;
+    const struct cluster_command command = {.code = CLUSTER_FEATURE,
+                                            .feature = {.feature = cmd->rule_feature}};
+    cluster_change_judged(c, &command, on_prepared);
+    return false;
 }
 
 static void set_in_cluster(struct call *c, const struct user *u, cluster_then_fn *then)

@@ -26,7 +26,7 @@ static struct slice name_of(const struct command *cmd)
 static unsigned flag_names(const struct command *cmd, const char **names)
 {
     static const struct {
-        uint32_t flag;
+        uint64_t flag;
         const char *name;
     } table[] = {
         {CMD_WRITE, "write"},         {CMD_READONLY, "readonly"}, {CMD_DENYOOM, "denyoom"},

@@ -30,7 +30,7 @@ bool relay_needs_lane(const struct session *s, const struct call *c)
 {
     const struct reach *r = s->front->reach;
     return (is_no_entry(r, c->command, c->argv) ||
-            machine_is_recent(c->command, c->argv, c->argc)) &&
+            machine_way_with(c->command, c->argv, c->argc) == MACHINE_BY_LANE) &&
            !(r->quorum >> c->db & 1) &&
            ((c->command->flags & CMD_WRITE) || command_asks_for_keys(c->command, c->argv, c->argc));
 }
@@ -42,22 +42,12 @@ bool relay_exec_needs_lane(const struct session *s)
     for (int i = 0; (cmd = multi_queued(s, i, &argv)) != NULL; i++)
         if ((cmd->flags & CMD_SCRIPT) || is_no_entry(s->front->reach, cmd, argv))
             return true;
-    if (multi_has_recent(s))
+    if (multi_features(s) != 0)
         return true;
     /* An entry can't undo its first commands when a later one is refused. */
     return (s->front->reach->features >> WIRE_FEATURE_LANE & 1) &&
            multi_refusable(s, large_value_bytes_max(s->front->node)) &&
            !PLANTED(limits_strings_skip_lane);
-}
-
-static bool has_field_command(const struct session *s, const struct call *c)
-{
-    const struct slice *argv;
-    const struct command *cmd = c->command;
-    for (int i = 0; cmd != NULL; cmd = multi_queued(s, i++, &argv))
-        if (cmd->does >= DO_hexpire && cmd->does <= DO_hpurge)
-            return true;
-    return false;
 }
 
 static bool has_new_command(const struct session *s, const struct call *c)
@@ -70,27 +60,32 @@ static bool has_new_command(const struct session *s, const struct call *c)
     return false;
 }
 
-static bool recent_refused(const struct session *s, struct call *c)
+/* Checks the features from REDIS_74 on. types_refused() has the errors of earlier ones. */
+static bool recent_refused(const struct reach *r, uint64_t features, struct call *c)
 {
-    const struct reach *r = s->front->reach;
     struct cluster_result result;
-    if (likely(r->features >> WIRE_FEATURE_REDIS_74 & 1) ||
-        !(machine_is_recent(c->command, c->argv, c->argc) || multi_has_recent(s)) ||
-        cluster_feature_check(r->view->state, WIRE_FEATURE_REDIS_74, &result) == 0)
-        return false;
-    reply_error(c, "ERR this cluster can't run SET IFEQ, DELIFEQ or MSETEX: %s", result.why);
-    return true;
+    for (features &= UINT64_MAX << WIRE_FEATURE_REDIS_74; features != 0; features &= features - 1) {
+        unsigned feature = (unsigned)__builtin_ctzll(features);
+        if (cluster_feature_check(r->view->state, feature, &result) == 0)
+            continue;
+        const char *what = feature == WIRE_FEATURE_REDIS_74 ? "SET IFEQ, DELIFEQ or MSETEX"
+                                                            : "a command or option of this request";
+        reply_error(c, "ERR this cluster can't run %s: %s", what, result.why);
+        return true;
+    }
+    return false;
 }
 
 bool relay_members_know(struct session *s, struct call *c)
 {
     char error[TYPES_ERROR_BYTES];
     const struct reach *r = s->front->reach;
-    if (recent_refused(s, c))
+    uint64_t needed = command_features(c->command, c->argv, c->argc) | multi_features(s);
+    uint64_t unknown = needed & ~r->features;
+    if (unlikely(unknown != 0) && recent_refused(r, unknown, c))
         return false;
-    uint64_t features = c->command->group == GROUP_ETCD ? UINT64_C(1) << WIRE_FEATURE_ETCD : 0;
-    if (unlikely(!(r->features >> WIRE_FEATURE_FIELD_TTL & 1)) && has_field_command(s, c))
-        features |= UINT64_C(1) << WIRE_FEATURE_FIELD_TTL;
+    uint64_t features = (needed & UINT64_C(1) << WIRE_FEATURE_ETCD) |
+                        (unknown & UINT64_C(1) << WIRE_FEATURE_FIELD_TTL);
     if (likely(types_known(r) && features == 0) || !has_new_command(s, c) ||
         !types_refused(r, features, error))
         return true;

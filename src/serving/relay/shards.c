@@ -44,7 +44,7 @@
 #define SPARE_PART_BYTES (2 * REPLY_CHUNK_BYTES) /* each with so much memory at most */
 #define PREFETCH_ITEMS   32
 #define PUSH_FLAGS       (CMD_PUSH | CMD_SCRIPT)
-#define ANY_FLAGS        UINT32_MAX
+#define ANY_FLAGS        UINT64_MAX
 
 struct item {
     const struct command *command;
@@ -97,7 +97,7 @@ struct shards {
     struct caller *caller;        /* a copy of the session's, for scripts */
     unsigned left;                /* parts under way */
     struct session_client client; /* once it is closed, reads fetch nothing more */
-    uint32_t may_wait; /* command flags: PUSH_FLAGS, or ANY_FLAGS once a script is gathered */
+    uint64_t may_wait; /* command flags: PUSH_FLAGS, or ANY_FLAGS once a script is gathered */
     bool hurried;
     struct part *parts[NODE_SHARDS_MAX];
 };
@@ -114,7 +114,7 @@ static const struct gather_ops shards_ops;
 /* Whether its keys are on one shard, and it needs nothing of the connection. */
 static bool may_travel(const struct session *s, const struct call *c)
 {
-    const uint32_t stateful = CMD_SESSION | CMD_ALL | CMD_ASYNC | CMD_KEYSPACES | CMD_OTHER_DB;
+    const uint64_t stateful = CMD_SESSION | CMD_ALL | CMD_ASYNC | CMD_KEYSPACES | CMD_OTHER_DB;
     if (c->key_count == 0 || (c->command->flags & stateful) != 0 || s->multi != NULL ||
         s->reply_mode != REPLIES_ON || c->wrap != WRAP_NONE)
         return false;

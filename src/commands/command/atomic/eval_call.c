@@ -102,7 +102,7 @@ static const char *not_there(const struct command *cmd, const struct eval_run *r
 {
     const struct call *outer = run->rows->outer;
     bool away = outer->script == NULL; /* in a cluster, where a script has no connection */
-    const uint32_t never = CMD_ASYNC | CMD_KEYSPACES | (away ? CMD_ALL : 0);
+    const uint64_t never = CMD_ASYNC | CMD_KEYSPACES | (away ? CMD_ALL : 0);
     bool plain = cmd->does == DO_ping || cmd->does == DO_echo || cmd->does == DO_time ||
                  cmd->does == DO_select || cmd->does == DO_publish || cmd->does == DO_spublish;
     if (lists_keys(cmd) && away &&
@@ -131,7 +131,7 @@ static bool runs_without_blocking(const struct eval_run *run, const struct comma
 static const char *call_error(const struct eval_run *run, const struct command *cmd,
                               const struct script_call *call, bool *ret_own)
 {
-    const uint32_t writes = CMD_WRITE | CMD_KEYSPACES | CMD_MAY_REPLICATE;
+    const uint64_t writes = CMD_WRITE | CMD_KEYSPACES | CMD_MAY_REPLICATE;
     int argc = call->argc;
     *ret_own = false;
     if (cmd == NULL) {

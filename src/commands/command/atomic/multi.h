@@ -23,7 +23,7 @@ bool multi_grows(const struct session *s);    /* has writes other than deletes *
 bool multi_may_move(const struct session *s); /* may prove to be a move once run: reserve.h */
 bool multi_spaces(const struct session *s);   /* a queued command changes the keyspace map */
 bool multi_has_scripts(const struct session *s);
-bool multi_has_recent(const struct session *s); /* see machine_is_recent() */
+uint64_t multi_features(const struct session *s); /* command_features() of the queue */
 bool multi_refusable(const struct session *s, uint64_t value_bytes_max); /* refusal_possible() */
 /* NULL: there is no such queued command, or no MULTI. */
 const struct command *multi_queued(const struct session *s, int i, const struct slice **ret_argv);

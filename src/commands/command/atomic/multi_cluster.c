@@ -41,14 +41,14 @@ uint64_t multi_dbs(const struct session *s, const struct machine_spaces *spaces)
     return dbs;
 }
 
-bool multi_has_recent(const struct session *s)
+uint64_t multi_features(const struct session *s)
 {
+    uint64_t features = 0;
     for (int i = 0, count = multi_count(s); i < count; i++) {
         const struct queued *q = &s->multi->queue[i];
-        if (machine_is_recent(q->command, q->argv, q->argc))
-            return true;
+        features |= command_features(q->command, q->argv, q->argc);
     }
-    return false;
+    return features;
 }
 
 /* Inside EXEC, ACL LOAD, ACL SAVE and WAITAOF answer at once, and need no other shard. So does a

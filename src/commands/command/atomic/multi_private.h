@@ -36,7 +36,7 @@ struct spaces { /* the keyspace map as the commands so far would leave it */
 /* Malformed arguments may name no key. Then the handler only replies an error. */
 static inline bool multi_is_keyed(const struct queued *q)
 {
-    uint32_t flags = q->command->flags;
+    uint64_t flags = q->command->flags;
     return q->command->first > 0 && !(flags & CMD_SESSION) &&
            (!(flags & CMD_MOVABLE) || command_keys(q->command, q->argv, q->argc).at != 0);
 }

@@ -57,10 +57,10 @@ static bool take_commands(struct machine *m, struct lane_request *q)
             return false;
         q->scripts |= (q->item.command->flags & CMD_SCRIPT) != 0;
         q->floats |= lane_request_floats(q->item.command);
-        if (machine_way_of(q->item.command) > q->way)
-            q->way = machine_way_of(q->item.command);
-        if ((q->item.command->does == DO_restore && dump_needs_types(q->item.argv[3])) ||
-            machine_is_recent(q->item.command, q->item.argv, q->item.argc))
+        enum machine_way way = machine_way_with(q->item.command, q->item.argv, q->item.argc);
+        if (way > q->way)
+            q->way = way;
+        if (q->item.command->does == DO_restore && dump_needs_types(q->item.argv[3]))
             q->way = MACHINE_BY_LANE;
     }
     return r.left.len == 0;

@@ -83,7 +83,7 @@ static void test_table(void **state)
 {
     static const char *const table[] = {
 #define ROW(name, does, arity, flags, first, last, step, access, group, since, complexity, \
-            summary, syntax)                                                               \
+            summary, syntax, ...)                                                          \
     syntax,
 #define CMD(...)            ROW(__VA_ARGS__)
 #define CONTAINER(...)      ROW(__VA_ARGS__)
