@@ -1,8 +1,8 @@
 """Random command sequences for the differential test, all from one seed.
 
-Six profiles: `sane` mostly makes valid commands over few keys, so that state builds up; `wild` throws
+Seven profiles: `sane` mostly makes valid commands over few keys, so that state builds up; `wild` throws
 options and numbers together without sense, to compare which error wins; `collections` works on hashes, lists, sets
-and sorted sets, `streams` on streams, `extras` has GEO commands, SORT and HyperLogLogs, and `scripts` mixes commands with
+and sorted sets, `streams` and `stream_deletes` on streams, `extras` has GEO commands, SORT and HyperLogLogs, and `scripts` mixes commands with
 scripts and functions that use undeclared keys.
 Times to live are either in the far future or in the past: nothing expires while a run compares.
 """
@@ -10,7 +10,7 @@ Times to live are either in the far future or in the past: nothing expires while
 import random
 
 from generate_extras import ExtraCommands
-from generate_streams import StreamCommands
+from generate_streams import StreamCommands, StreamDeletes
 
 KEYS = [b"a", b"b", b"c", b"num", b"bits", b"{t}x", b"", b"k\x00\xff\r\n"]
 KEYS += [b"key:%d" % i for i in range(6)]
@@ -72,6 +72,7 @@ class Generator:
         self.count = count
         self.random = random.Random(seed)
         self.stream_commands = StreamCommands(self.random)
+        self.delete_commands = StreamDeletes(self.random)
         self.extra_commands = ExtraCommands(self.random)
         self.in_multi = {1: False, 2: False, 3: False}
         self.makers = [(weight, getattr(self, name)) for name, weight in SANE.items()]
@@ -205,6 +206,9 @@ class Generator:
 
     def extras(self, connection):
         return self.extra_commands.next(), None, None
+
+    def stream_deletes(self, _):
+        return self.delete_commands.next(), None, None
 
     def streams(self, _):
         return self.stream_commands.next(), None, None

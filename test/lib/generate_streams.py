@@ -103,3 +103,27 @@ class StreamCommands:
 
     def autoclaim(self):
         return "XAUTOCLAIM %s %s %s %s" % (self.claimant(), self.bound("-"), self.count(), self.one("", "JUSTID"))
+
+
+class StreamDeletes(StreamCommands):
+    """The profile `stream_deletes`: workers of a queue that use the deletes of Redis 8."""
+
+    def __init__(self, rng):
+        super().__init__(rng)
+        self.makers = [self.add] * 8 + [self.read_group, self.ack, self.delete] * 3 + [self.group, self.trim, self.range, self.pending]
+
+    def key(self):
+        return KEYS[0]
+
+    def refs(self):
+        return self.one("", "KEEPREF", "DELREF", "DELREF", *["ACKED"] * 8)
+
+    def threshold(self):
+        return "%s %s" % (super().threshold(), self.refs())
+
+    def trim(self):
+        return "XTRIM %s %s" % (self.key(), self.threshold())
+
+    def delete(self):
+        ids = self.ids()
+        return "%s %s IDS %d %s" % (self.one("XDELEX " + self.key(), "XACKDEL " + self.key_and_group()), self.refs(), len(ids.split()), ids)

@@ -43,7 +43,7 @@ int PERSIST $s
 
 ok {SET,PUT} $t $v | int SETNX $t $v | ok {SETEX,PSETEX} $t 900000000 $v
 str GETSET $t $v | str SET $t $v GET | int CAS $t $v $v
-str GETDEL $t | int DELIFEQ $t $v
+str GETDEL $t | int DELIFEQ $t $v | int DELEX $t IFEQ $v
 
 ok {MSET,BATCHPUT} $t $v $t2 x | int MSETNX $t $v $t2 x | int MSETEX 2 $t $v $t2 x EX 900000
 int {DEL,UNLINK,DELETE} $t $t2
@@ -199,7 +199,12 @@ int XGROUP DESTROY $x $u
 list XINFO GROUPS $x
 
 str XADD $x * f $w
-int XDEL $x $at
+int XDEL $x $at | list XDELEX $x DELREF IDS 1 $at
+
+str XGROUP CREATE $x $u 0 ; XADD $x * f $w
+list XCLAIM $x $u ann 0 $at FORCE JUSTID
+list XACKDEL $x $u IDS 1 $at
+int XGROUP DESTROY $x $u
 
 str ETCD GET $etcd $f | int ETCD DUE $etcd 9999 | int/ok ETCD UPKEEP $etcd 9999 | int/ok ETCD INIT $etcd
 

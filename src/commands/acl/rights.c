@@ -36,15 +36,15 @@ static bool part_channel(const struct user_part *part, struct slice name, bool p
 
 /* --- keys named in the arguments --- */
 
-/* SET reads with GET or IFEQ; BITFIELD writes unless all its operations are GET. */
+/* SET and DELEX read if they need the old value; BITFIELD writes unless all its operations are GET.
+ */
 static uint8_t access_of(const struct command *cmd, int n, const struct slice *argv, int argc)
 {
     uint8_t access = cmd->key_access[n > 0];
-    if (cmd->does == DO_set) {
+    if (cmd->does == DO_set || cmd->does == DO_delex) {
         access = COMMAND_WRITES;
-        for (int i = 3; i < argc; i++)
-            if (slice_is_word(argv[i], "get") || slice_is_word(argv[i], "ifeq"))
-                access |= COMMAND_READS;
+        if (argc > 3 && !command_reads_headers(cmd, argv, argc))
+            access |= COMMAND_READS;
     } else if (cmd->does == DO_bitfield) {
         int i = 2;
         while (i + 2 < argc && slice_is_word(argv[i], "get"))

@@ -51,6 +51,8 @@ const char *stream_read_parse(const struct slice *argv, int argc, struct stream_
                 return "ERR The NOACK option is only supported by XREADGROUP. You called XREAD "
                        "instead.";
             read->noack = true;
+        } else if (of_group && slice_is_word(argv[i], "claim")) {
+            return "ERR syntax error (Torc lacks CLAIM: send XAUTOCLAIM first)";
         } else {
             break;
         }

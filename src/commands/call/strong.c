@@ -19,7 +19,7 @@ static const char *look_at_set(const struct slice *argv, int argc)
             return STRONG(
                 "SET with NX or XX depends on whether the key exists, which no replica knows for "
                 "certain: send SET without it, or use a strong keyspace (locks need one)");
-        if (slice_is_word(argv[i], "IFEQ"))
+        if (slice_is_word(argv[i], "IFEQ") || slice_is_word(argv[i], "IFNE"))
             return COMPARES_TEXT;
         if (slice_is_word(argv[i], "GET"))
             return STRONG(
@@ -124,6 +124,9 @@ const char *command_needs_strong(const struct command *cmd, const struct slice *
     case DO_fcall:
     case DO_fcall_ro:
         return STRONG("scripts read and write in one step, which needs a strong keyspace");
+    case DO_delex:
+        return argc > 2 ? COMPARES_TEXT
+                        : STRONG("DELEX is made for conditions: send DEL" OTHERWISE);
     case DO_cas:
     case DO_delifeq:
     case DO_watch:
@@ -164,6 +167,7 @@ const char *command_siblings_refusal(const struct command *cmd, bool siblings)
         return STRONG("numbered requests need a strong keyspace: VSET and VDEL may be sent again "
                       "without a number, and VGET shows a repeated value once");
     case DO_del:
+    case DO_delex:
     case DO_delifeq:
     case DO_getdel:
         return CONTEXT(", then send VDEL key context");

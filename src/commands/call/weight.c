@@ -84,7 +84,7 @@ static void add_blind(struct weight *w, const struct command *cmd, const struct 
     bool timed = does == DO_setex || does == DO_psetex;
     int value = key->arg + 1 + timed;
     struct weight_key *k = key_of(w, key->key.hash);
-    if (does == DO_del || does == DO_mset || (does == DO_set && argc == 3))
+    if (does == DO_del || does == DO_delex || does == DO_mset || (does == DO_set && argc == 3))
         replace(k);
     if (does != DO_del && value < argc)
         extend(w, k, argv[value].len);
@@ -140,6 +140,7 @@ static bool rewrite(const struct weight *w, const struct command *cmd, const str
     case DO_incrby:
     case DO_decrby:
     case DO_incrbyfloat:
+    case DO_delex:
     case DO_delifeq:
         return false;
     case DO_getdel:

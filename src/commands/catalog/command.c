@@ -336,11 +336,44 @@ bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, 
     return false;
 }
 
+/* IFDEQ and IFDNE only get an error, but not the one that older replicas would record. */
+static inline unsigned comparison_feature(struct slice word)
+{
+    if (likely(word.len < strlen("ifeq") || lower(word.data[0]) != 'i'))
+        return 0;
+    if (slice_is_word(word, "ifeq"))
+        return WIRE_FEATURE_REDIS_74;
+    bool newer =
+        slice_is_word(word, "ifne") || slice_is_word(word, "ifdeq") || slice_is_word(word, "ifdne");
+    return newer ? WIRE_FEATURE_DELETES : 0;
+}
+
 unsigned command_set_feature(const struct slice *argv, int argc)
 {
-    for (int i = 3; i + 1 < argc; i++)
-        if (argv[i].len == strlen("ifeq") && slice_is_word(argv[i], "ifeq"))
-            return WIRE_FEATURE_REDIS_74;
+    for (int i = 3; i + 1 < argc; i++) {
+        unsigned feature = comparison_feature(argv[i]);
+        if (feature != 0)
+            return feature;
+    }
+    return 0;
+}
+
+/* Of XADD and XTRIM. The options end at an entry's id, so a field may have an option's name. */
+static unsigned trim_feature(const struct slice *argv, int argc)
+{
+    for (int i = 2; i < argc; i++) {
+        struct slice word = argv[i];
+        if (slice_is_word(word, "keepref") || slice_is_word(word, "delref") ||
+            slice_is_word(word, "acked"))
+            return WIRE_FEATURE_DELETES;
+        if (slice_is_word(word, "nomkstream"))
+            continue;
+        if (!slice_is_word(word, "maxlen") && !slice_is_word(word, "minid") &&
+            !slice_is_word(word, "limit"))
+            break;
+        if (++i < argc && (slice_is_word(argv[i], "~") || slice_is_word(argv[i], "=")))
+            i++;
+    }
     return 0;
 }
 
@@ -349,6 +382,8 @@ uint64_t command_features(const struct command *cmd, const struct slice *argv, i
     unsigned feature = cmd->run_feature;
     if (cmd->does == DO_set)
         feature = command_set_feature(argv, argc);
+    else if (cmd->does == DO_xadd || cmd->does == DO_xtrim)
+        feature = trim_feature(argv, argc);
     return feature != 0 ? UINT64_C(1) << feature : 0;
 }
 
@@ -357,9 +392,11 @@ bool command_reads_headers(const struct command *cmd, const struct slice *argv, 
     switch (cmd->does) {
     case DO_set:
         for (int i = 3; i < argc; i++)
-            if (slice_is_word(argv[i], "get") || slice_is_word(argv[i], "ifeq"))
+            if (slice_is_word(argv[i], "get") || comparison_feature(argv[i]) != 0)
                 return false;
         return true;
+    case DO_delex:
+        return argc == 2;
     case DO_setnx:
     case DO_setex:
     case DO_psetex:

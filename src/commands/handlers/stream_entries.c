@@ -1,7 +1,7 @@
 /* The entries of streams: XADD, XTRIM, XDEL, XSETID, XLEN, XRANGE and XREVRANGE. */
 #include "call/handlers.h"
 #include "handlers/elements.h"
-#include "handlers/stream.h"
+#include "handlers/stream_refs.h"
 
 #define TRIM_LIMIT_DEFAULT 10000 /* entries that one trim with ~ removes at most */
 
@@ -14,6 +14,7 @@ static uint64_t min(uint64_t a, uint64_t b)
 
 struct trim {
     enum { TRIM_NONE, TRIM_MAXLEN, TRIM_MINID } by;
+    enum stream_refs refs;
     bool roughly, has_limit;
     int64_t length, limit;
     struct stream_id lowest;
@@ -65,7 +66,7 @@ static bool trim_check(struct call *c, const struct trim *trim, bool required)
 }
 
 /* Returns how many entries it removed. */
-static uint64_t trim_apply(struct collection *stream, const struct trim *trim)
+static uint64_t trim_apply(struct call *c, struct collection *stream, const struct trim *trim)
 {
     uint64_t all = collection_count(stream), count = 0;
     struct stream_range below = {STREAM_ID_MIN, trim->lowest};
@@ -77,6 +78,11 @@ static uint64_t trim_apply(struct collection *stream, const struct trim *trim)
         count = min(count, TRIM_LIMIT_DEFAULT);
     else if (trim->limit > 0)
         count = min(count, (uint64_t)trim->limit);
+    if (trim->refs == REFS_ACKED)
+        return stream_trim_acked(c, stream, count,
+                                 trim->by == TRIM_MINID ? below.end : STREAM_ID_MAX);
+    if (trim->refs == REFS_DELETE)
+        return stream_trim_with_refs(c, stream, count);
     return type_stream_trim(stream, count, trim->roughly);
 }
 
@@ -85,6 +91,8 @@ void cmd_xtrim(struct call *c)
     OPEN_KEY_AUTO struct open_key stream = {0};
     struct trim trim = {0};
     for (int i = 2; i < c->argc; i++) {
+        if (stream_refs_parse(c, i, &trim.refs))
+            continue;
         if (!is_trim_option(c, i)) {
             reply_syntax_error(c);
             return;
@@ -94,7 +102,7 @@ void cmd_xtrim(struct call *c)
     }
     if (!trim_check(c, &trim, true) || !call_open(c, call_key(c, 1), TYPE_STREAM, &stream))
         return;
-    reply_int(c, (int64_t)trim_apply(&stream.collection, &trim));
+    reply_int(c, (int64_t)trim_apply(c, &stream.collection, &trim));
     call_save(c, &stream, EVENT_XTRIM);
 }
 
@@ -118,18 +126,26 @@ static bool add_parse_id(struct call *c, int i, struct add *add)
     add->form = any_seq ? ID_AUTO_SEQ : ID_GIVEN;
     if (stream_id_parse(slice_make(text.data, any_seq ? text.len - 2 : text.len), 0, &add->id))
         return true;
-    reply_error(c, STREAM_BAD_ID);
+    if (call_arg_is(c, i, "idmp") || call_arg_is(c, i, "idmpauto"))
+        reply_error(c, STREAM_BAD_ID
+                    " (Torc lacks IDMP and IDMPAUTO: REQ makes a write safe to retry)");
+    else
+        reply_error(c, STREAM_BAD_ID);
     return false;
 }
 
 static bool add_parse(struct call *c, struct add *add)
 {
     int i = 2;
-    for (; i < c->argc && (is_trim_option(c, i) || call_arg_is(c, i, "nomkstream")); i++) {
-        if (call_arg_is(c, i, "nomkstream"))
+    for (; i < c->argc; i++) {
+        if (is_trim_option(c, i)) {
+            if (!trim_parse(c, &i, &add->trim))
+                return false;
+        } else if (call_arg_is(c, i, "nomkstream")) {
             add->must_exist = true;
-        else if (!trim_parse(c, &i, &add->trim))
-            return false;
+        } else if (!stream_refs_parse(c, i, &add->trim.refs)) {
+            break;
+        }
     }
     if ((i < c->argc && !add_parse_id(c, i, add)) || !trim_check(c, &add->trim, false))
         return false;
@@ -179,7 +195,7 @@ void cmd_xadd(struct call *c)
         return;
     type_stream_append(&stream.collection, add.id, c->argv + add.first_word,
                        (size_t)(c->argc - add.first_word));
-    bool trimmed = trim_apply(&stream.collection, &add.trim) > 0;
+    bool trimmed = trim_apply(c, &stream.collection, &add.trim) > 0;
     stream_reply_id(c, add.id);
     if (call_save(c, &stream, EVENT_XADD) && trimmed)
         call_event(c, EVENT_XTRIM, stream.key);

@@ -1,5 +1,5 @@
 /* Strings: GET, SET and their kin, as Redis 7.0 answers them. SET IFEQ and DELIFEQ follow Valkey,
- * and MSETEX follows Redis 8. */
+ * and SET IFNE, DELEX and MSETEX follow Redis 8. */
 #include <limits.h>
 
 #include "base/buffer.h"
@@ -24,15 +24,32 @@ enum set_flags {
     SET_GET = 8,
     SET_PERSIST = 16,
     SET_IFEQ = 32,
-    SET_CONDITIONS = SET_NX | SET_XX | SET_IFEQ,
+    SET_IFNE = 64,
+    SET_COMPARES = SET_IFEQ | SET_IFNE,
+    SET_CONDITIONS = SET_NX | SET_XX | SET_COMPARES,
 };
 
 struct set_options {
     unsigned flags;
     enum expiry_unit unit;
     int expire_arg; /* index of the time, 0: none */
-    int equal_arg;  /* index of the value after IFEQ */
+    int equal_arg;  /* index of the value after IFEQ or IFNE */
 };
+
+/* Only older builds put a comparison into a log entry. To them it is a syntax error, and all
+ * replicas must agree. */
+static bool is_comparison(const struct call *c, int i, const char *name)
+{
+    return call_arg_is(c, i, name) && i + 1 < c->argc && !call_in_entry(c);
+}
+
+static void reply_bad_option(struct call *c, int i, unsigned allowed)
+{
+    if ((allowed & SET_COMPARES) && (is_comparison(c, i, "IFDEQ") || is_comparison(c, i, "IFDNE")))
+        reply_error(c, "ERR syntax error (Torc lacks IFDEQ and IFDNE: use IFEQ or IFNE)");
+    else
+        reply_syntax_error(c);
+}
 
 static unsigned set_flag_at(const struct call *c, int i)
 {
@@ -46,9 +63,13 @@ static unsigned set_flag_at(const struct call *c, int i)
         return SET_KEEPTTL;
     if (call_arg_is(c, i, "PERSIST"))
         return SET_PERSIST;
-    /* Only older builds put IFEQ into a log entry. To them it is a syntax error, and all replicas
-     * must agree. */
-    return call_arg_is(c, i, "IFEQ") && i + 1 < c->argc && !call_in_entry(c) ? SET_IFEQ : 0;
+    return is_comparison(c, i, "IFEQ") ? SET_IFEQ : is_comparison(c, i, "IFNE") ? SET_IFNE : 0;
+}
+
+/* The conditions that must not precede this one. As in Redis 8.8, NX or XX may follow IFNE. */
+static unsigned rivals_of(unsigned condition)
+{
+    return ~condition & (condition & SET_COMPARES ? SET_CONDITIONS : SET_CONDITIONS & ~SET_IFNE);
 }
 
 /* Parses an expiry and the `allowed` flags from argv[from] on. Replies and returns false on an
@@ -76,11 +97,11 @@ static bool set_options_parse(struct call *c, int from, unsigned allowed, struct
         if (known)
             continue;
         unsigned flag = set_flag_at(c, i) & allowed;
-        if (flag == 0 || (flag & SET_CONDITIONS && o->flags & SET_CONDITIONS & ~flag) ||
+        if (flag == 0 || (flag & SET_CONDITIONS && o->flags & rivals_of(flag)) ||
             (flag & (SET_KEEPTTL | SET_PERSIST) && o->expire_arg != 0))
-            return reply_syntax_error(c), false;
+            return reply_bad_option(c, i, allowed), false;
         o->flags |= flag;
-        if (flag == SET_IFEQ)
+        if (flag & SET_COMPARES)
             o->equal_arg = ++i;
     }
     return true;
@@ -136,6 +157,14 @@ static inline void set_put(struct call *c, const struct set_options *o, const st
         call_event(c, EVENT_EXPIRED, key);
 }
 
+/* An absent key (NULL) differs from every value. */
+static bool comparison_holds(const struct call *c, const struct set_options *o,
+                             const struct record *old)
+{
+    bool equal = old != NULL && slice_equal(old->value, call_arg(c, o->equal_arg));
+    return o->flags & SET_IFEQ ? equal : !equal;
+}
+
 /* SET and its older spellings, once their arguments are understood. */
 static void set_generic(struct call *c, const struct set_options *o, int value_arg)
 {
@@ -146,8 +175,8 @@ static void set_generic(struct call *c, const struct set_options *o, int value_a
     const struct key *key = call_key(c, 1);
     if (o->flags & (SET_CONDITIONS | SET_GET | SET_KEEPTTL)) {
         struct record old;
-        int st =
-            (o->flags & (SET_GET | SET_IFEQ) ? call_read_string : call_read_header)(c, key, &old);
+        int st = (o->flags & (SET_GET | SET_COMPARES) ? call_read_string : call_read_header)(c, key,
+                                                                                             &old);
         if (call_ends(st))
             return;
         bool found = st == 0;
@@ -156,8 +185,7 @@ static void set_generic(struct call *c, const struct set_options *o, int value_a
         if (o->flags & SET_GET)
             found ? reply_bulk(c, old.value) : reply_null(c);
         if ((o->flags & SET_NX && found) || (o->flags & SET_XX && !found) ||
-            (o->flags & SET_IFEQ &&
-             !(found && slice_equal(old.value, call_arg(c, o->equal_arg))))) {
+            (o->flags & SET_COMPARES && !comparison_holds(c, o, found ? &old : NULL))) {
             if (!(o->flags & SET_GET))
                 reply_null(c);
             return;
@@ -241,6 +269,38 @@ void cmd_delifeq(struct call *c)
     if (equal)
         call_delete(c, call_key(c, 1), EVENT_DEL);
     reply_int(c, equal);
+}
+
+static void delete_if(struct call *c)
+{
+    struct record old;
+    const struct key *key = call_key(c, 1);
+    int st = call_read(c, key, &old);
+    if (call_ends(st))
+        return;
+    call_source_read(c, key, st == 0);
+    if (st < 0) {
+        reply_int(c, 0);
+    } else if (record_typed(&old)) {
+        reply_error(c, "ERR Key should be of string type if conditions are specified");
+    } else if (!call_arg_is(c, 2, "IFEQ") && !call_arg_is(c, 2, "IFNE")) {
+        reply_error(c, "ERR Invalid condition. Use IFEQ or IFNE (Torc lacks IFDEQ and IFDNE)");
+    } else {
+        bool holds = slice_equal(old.value, call_arg(c, 3)) == call_arg_is(c, 2, "IFEQ");
+        if (holds)
+            call_delete(c, key, EVENT_DEL);
+        reply_int(c, holds);
+    }
+}
+
+void cmd_delex(struct call *c)
+{
+    if (c->argc == 2)
+        cmd_del(c);
+    else if (c->argc == 4)
+        delete_if(c);
+    else
+        reply_arity_error(c);
 }
 
 void cmd_getex(struct call *c)

@@ -229,6 +229,7 @@ struct node {
     bool fenced;              /* atomic: node_fenced() */
     bool field_ttls;          /* atomic: node_has_field_ttls() */
     bool fenced_for_limits;   /* atomic: shard_fence_for_size_limits() has run since the start */
+    bool fenced_above_46;     /* atomic: the same for shard_fence_above_46() */
     bool loading;             /* commands get -LOADING; atomic: node_loading() */
     const char *awaited_name; /* advertise-host, while the start waits for it; relaxed atomic */
     unsigned io_uring_shards; /* that serve clients with it; relaxed atomic */

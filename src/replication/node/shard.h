@@ -228,6 +228,8 @@ void shard_fence_directory(struct shard *s);
 void shard_upgrade_for_field_ttls(struct shard *s);
 /* Before a size limit or its feature is stored. Also fences the directory. */
 void shard_fence_for_size_limits(struct shard *s);
+/* The same, before a feature above 46 is stored as switched on. */
+void shard_fence_above_46(struct shard *s);
 
 /* A LOG_META record of the node in this turn's batch. */
 void shard_log_meta(struct shard *s, struct slice payload);

@@ -559,7 +559,8 @@ int datadir_upgrade(struct datadir *dir, enum identity_mark mark)
     static const char *const lacked[] = {[IDENTITY_UPGRADED] = "collections",
                                          [IDENTITY_FENCED] = "the features above 31",
                                          [IDENTITY_FIELD_TTLS] = "field TTLs",
-                                         [IDENTITY_SIZE_LIMITS] = "size limits"};
+                                         [IDENTITY_SIZE_LIMITS] = "size limits",
+                                         [IDENTITY_ABOVE_46] = "the features above 46"};
     pthread_mutex_lock(&identity_lock);
     struct identity next = dir->identity;
     bool saved = !identity_mark(&next, mark);

@@ -13,6 +13,7 @@
 #define VERSION_UPGRADED 2
 #define VERSION_FENCED   3
 #define VERSION_LIMITS   4
+#define VERSION_ABOVE_46 5
 #define SUFFIX_BYTES     3    /* of `boot` */
 #define CLOCK_STEP_MS    1000 /* 65 million stamps */
 
@@ -21,11 +22,13 @@ bool identity_mark(struct identity *id, enum identity_mark mark)
     const bool had[] = {[IDENTITY_UPGRADED] = id->upgraded,
                         [IDENTITY_FENCED] = id->fenced,
                         [IDENTITY_FIELD_TTLS] = id->field_ttls,
-                        [IDENTITY_SIZE_LIMITS] = id->size_limits};
+                        [IDENTITY_SIZE_LIMITS] = id->size_limits,
+                        [IDENTITY_ABOVE_46] = id->above_46};
     id->upgraded |= mark == IDENTITY_UPGRADED || mark == IDENTITY_FIELD_TTLS;
     id->fenced |= mark != IDENTITY_UPGRADED;
     id->field_ttls |= mark == IDENTITY_FIELD_TTLS;
-    id->size_limits |= mark == IDENTITY_SIZE_LIMITS;
+    id->size_limits |= mark == IDENTITY_SIZE_LIMITS || mark == IDENTITY_ABOVE_46;
+    id->above_46 |= mark == IDENTITY_ABOVE_46;
     return !had[mark];
 }
 
@@ -75,10 +78,11 @@ void identity_encode(struct buffer *out, const struct identity *id)
     bool fits = strlen(id->boot_id) + SUFFIX_BYTES < sizeof(id->boot_id);
     const char *suffix = !id->fenced || id->field_ttls || !fits ? "" : id->upgraded ? "-v2" : "-v1";
     buffer_printf(out, MAGIC "%d\ncluster=",
-                  id->size_limits ? VERSION_LIMITS
-                  : id->fenced    ? VERSION_FENCED
-                  : id->upgraded  ? VERSION_UPGRADED
-                                  : VERSION_FIRST);
+                  id->above_46      ? VERSION_ABOVE_46
+                  : id->size_limits ? VERSION_LIMITS
+                  : id->fenced      ? VERSION_FENCED
+                  : id->upgraded    ? VERSION_UPGRADED
+                                    : VERSION_FIRST);
     for (size_t i = 0; i < sizeof(id->cluster_id); i++)
         buffer_printf(out, "%02x", id->cluster_id[i]);
     buffer_printf(out, "\nnode=%016llx\nlog=%016llx\nlog-ready=%d\nactor=%016llx\n",
@@ -195,11 +199,12 @@ static int identity_version(struct slice *text, struct identity *id)
             return ST_CORRUPT;
         version = version * 10 + (value.data[i] - '0');
     }
-    if (version > VERSION_LIMITS)
+    if (version > VERSION_ABOVE_46)
         return ST_VERSION;
     id->upgraded = version >= VERSION_UPGRADED;
     id->fenced = id->field_ttls = version >= VERSION_FENCED;
     id->size_limits = version >= VERSION_LIMITS;
+    id->above_46 = version >= VERSION_ABOVE_46;
     return 0;
 }
 

@@ -1,6 +1,6 @@
 /* Who a data directory is: the small text file `torc.identity`, replaced atomically.
  *
- *     torc-identity <1 to 4>
+ *     torc-identity <1 to 5>
  *     cluster=<32 hex digits>
  *     node=<16 hex digits>
  *     log=<16 hex digits>
@@ -18,6 +18,7 @@
  * Version 3 says that it is *fenced*: it may hold what a build without the features above 31
  * (wire/features.def) would skip or misread.
  * Version 4 is version 3 that may also hold size limits of keyspaces, which 43ac933f lacks.
+ * Version 5 is version 4 in which a feature above 46 may be on, which a26fbfb7 lacks.
  *
  * Release 43ac933f takes version 3 to mean collections and field TTLs, and refuses any other line.
  * So a directory that is fenced without field TTLs has "-v1" or "-v2" at the end of `boot`: the
@@ -45,9 +46,10 @@
 #define IDENTITY_CLOCK_AHEAD_MS 20000
 
 struct identity {
-    bool upgraded, fenced; /* these four never go back */
+    bool upgraded, fenced; /* these five never go back */
     bool field_ttls;       /* implies the two above */
     bool size_limits;      /* implies `fenced` */
+    bool above_46;         /* implies `size_limits` */
     uint8_t cluster_id[16];
     uint64_t node_id;
     uint64_t log_id;
@@ -63,7 +65,8 @@ enum identity_mark {
     IDENTITY_UPGRADED,
     IDENTITY_FENCED,
     IDENTITY_FIELD_TTLS,
-    IDENTITY_SIZE_LIMITS
+    IDENTITY_SIZE_LIMITS,
+    IDENTITY_ABOVE_46
 };
 /* Returns false if it had that mark already. */
 bool identity_mark(struct identity *id, enum identity_mark mark);

@@ -168,3 +168,9 @@ uint64_t type_stream_trim(struct collection *c, uint64_t count, bool whole_leave
         tree_remove_range(n, TREE_FIRST, 0, count);
     return count;
 }
+
+void type_stream_remove(struct collection *c, struct stream_span span)
+{
+    CHECK(c->nodes.head.type == TYPE_STREAM);
+    tree_remove_range(&c->nodes, TREE_FIRST, span.first, span.count);
+}

@@ -41,6 +41,8 @@ bool type_stream_delete(struct collection *c, struct stream_id id); /* true: the
 /* Removes the first `count` entries, and returns how many it removed. `whole_leaves` rounds down to
  * the end of a leaf, so that most calls change nothing and the others rewrite no leaf. */
 uint64_t type_stream_trim(struct collection *c, uint64_t count, bool whole_leaves);
+/* Trims a range of existing ranks, which need not be the first. */
+void type_stream_remove(struct collection *c, struct stream_span span);
 
 /* Both return false if there is no such entry. */
 bool type_stream_get(struct collection *c, struct stream_id id, struct stream_entry *ret_entry);

@@ -15,7 +15,7 @@ static const struct {
 } values[] = {
     {"auth echo ping", 1, 1, false},
     {"set put setnx getset append delifeq publish spublish sismember", 2, 0, false},
-    {"setex psetex setrange hsetnx lset lrem vset config", 3, 0, false},
+    {"setex psetex setrange hsetnx lset lrem vset config delex", 3, 0, false},
     {"cas", 2, 1, false},
     {"mset msetnx batch batchput", 2, 2, false},
     {"hset hmset zadd", 3, 2, false},

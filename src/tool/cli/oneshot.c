@@ -160,7 +160,7 @@ static bool zero_is_no(struct slice command)
     static const char *const names[] = {"delete",  "del",     "unlink",  "exists",   "touch",
                                         "cas",     "setnx",   "msetnx",  "renamenx", "copy",
                                         "move",    "expire",  "pexpire", "expireat", "pexpireat",
-                                        "persist", "delifeq", "msetex"};
+                                        "persist", "delifeq", "msetex",  "delex"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (slice_is_word(command, names[i]))
             return true;

@@ -64,6 +64,8 @@ void cluster_mark_directory(struct cluster *c, const struct cluster_state *s)
         shard_fence_directory(c->shard);
     if (cluster_state_features(s) >> WIRE_FEATURE_MAXSIZE & 1)
         shard_fence_for_size_limits(c->shard);
+    if (cluster_state_features(s) >> (WIRE_FEATURE_MAXSIZE + 1) != 0)
+        shard_fence_above_46(c->shard);
 }
 
 /* Not CLUSTER_FEATURE, which may yet be refused. */

@@ -31,6 +31,7 @@ static int take_count(struct slice *in, uint8_t kind, size_t max, size_t *ret_co
 static void finish_words(struct command_words *w)
 {
     buffer_reserve(&w->memory, SPARE_WORDS * sizeof(struct slice));
+    w->may_trim_less = false;
     w->argv = (void *)w->memory.data;
     w->argc = w->memory.len / sizeof(struct slice);
 }
@@ -188,18 +189,22 @@ static struct time_place adapt_options(struct command_words *w, size_t at)
 /* The source replaces ~ by the exact result, but leaves LIMIT, which is only valid with ~. */
 static void adapt_trimming(struct command_words *w)
 {
+    bool by_exact_id = false, by_groups = false;
     for (size_t at = 2; at < w->argc;) {
+        by_exact_id |= is(w, at, "minid") && is(w, at + 1, "=");
+        by_groups |= is(w, at, "delref") || is(w, at, "acked");
         if (is(w, at, "limit") && at + 1 < w->argc)
             remove_words(w, at, 2);
         else if (is(w, at, "keepref"))
             remove_words(w, at, 1);
         else if (is(w, at, "maxlen") || is(w, at, "minid"))
             at += is(w, at + 1, "=") ? 3 : 2;
-        else if (is(w, at, "nomkstream"))
+        else if (is(w, at, "nomkstream") || is(w, at, "delref") || is(w, at, "acked"))
             at++;
         else
             break;
     }
+    w->may_trim_less = by_exact_id && by_groups;
 }
 
 static struct time_place adapt_restore(struct command_words *w)

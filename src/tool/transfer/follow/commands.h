@@ -14,6 +14,9 @@ struct command_words { /* all zero at first; the caller frees `memory` */
     size_t argc;
     struct buffer memory;
     char time[24]; /* the text of a rewritten argument */
+    /* Set by commands_adapt(). Redis 8.8 replicates MINID ~ with DELREF or ACKED as MINID = with
+     * too low an id. */
+    bool may_trim_less;
 };
 
 /* Both take from the start of *in, and leave it unchanged on failure: ST_AGAIN if more bytes are

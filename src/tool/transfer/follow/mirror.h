@@ -26,6 +26,7 @@ struct mirror { /* all zero at first, but for the first three */
     /* Private: */
     int database;           /* that the source has selected */
     bool has_own_libraries; /* Torc had some before the move */
+    bool has_warned_of_trim;
     bool is_known[MIRROR_DATABASES];
     struct evictions evictions[MIRROR_DATABASES];
     struct buffer deleted;  /* for evictions_write_builds() */

@@ -38,7 +38,7 @@ static const char works[] =
     "object|idletime object|refcount ";
 /* Commands that need a strong keyspace. */
 static const char needs[] =
-    " delifeq msetex setnx msetnx getset getdel append setrange setbit "
+    " delex delifeq msetex setnx msetnx getset getdel append setrange setbit "
     "bitfield bitop incrbyfloat rename renamenx "
     "copy move cas lcs watch multi req eval evalsha eval_ro evalsha_ro fcall fcall_ro ";
 

@@ -24,6 +24,7 @@ static const char *const samples[] = {
     "GETSET none 9",
     "GETDEL a",
     "DELIFEQ a other",
+    "DELEX a IFEQ other",
     "SET a new IFEQ other GET",
     "MSETEX 2 a 1 b 2 XX KEEPTTL",
     "GETEX a PERSIST",
@@ -235,6 +236,8 @@ static const char *const samples[] = {
     "XGROUP DELCONSUMER x g w",
     "XGROUP DESTROY x g",
     "XDEL x 3-1",
+    "XDELEX x ACKED IDS 1 2-1",
+    "XACKDEL x g DELREF IDS 1 1-1",
     "XTRIM x MAXLEN 2",
     "XSETID x 20-1",
     "GEOADD s4 1 2 p",
@@ -476,7 +479,7 @@ static const char *const on_headers[] = {
     "DEL a none b", "UNLINK b c",  "EXISTS a b",      "TOUCH a b",      "TYPE b",
     "TTL a",        "PTTL a",      "EXPIRETIME a",    "STRLEN b",       "PEXPIRETIME a",
     "SETNX b 9",    "SET b 9 NX",  "SET a 9 KEEPTTL", "MSETNX b 1 c 2", "MSETEX 2 a 1 b 2 XX",
-    "SET b 9",      "SETEX b 9 9", "MSET b 1 c 2"};
+    "SET b 9",      "SETEX b 9 9", "MSET b 1 c 2",    "DELEX b"};
 
 static void test_headers_suffice(void **state)
 {
@@ -502,9 +505,9 @@ static void test_headers_suffice(void **state)
 /* A key of which only the header is in memory is still cold to a command that reads its value. */
 static void test_values_after_headers(void **state)
 {
-    static const char *const on_values[] = {"MGET a b c", "APPEND b x", "SET b 9 GET",
-                                            "RENAME b d", "EXPIRE b 9", "SET b 9 IFEQ bbb",
-                                            "EVAL E 1 b"};
+    static const char *const on_values[] = {
+        "MGET a b c",       "APPEND b x",       "SET b 9 GET",      "RENAME b d", "EXPIRE b 9",
+        "SET b 9 IFEQ bbb", "SET b 9 IFNE bbb", "DELEX b IFNE bbb", "EVAL E 1 b"};
     for (unsigned h = 0; h < ARRAY_SIZE(on_headers); h++) {
         for (unsigned v = 0; v < ARRAY_SIZE(on_values); v++) {
             const char *const lines[] = {on_headers[h], on_values[v], on_headers[h]};

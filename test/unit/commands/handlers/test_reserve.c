@@ -135,10 +135,27 @@ static void test_groups_are_bounded_in_memory(void **state)
     expect_part(line, "-OOM");
 }
 
+static void test_conditional_deletes_need_no_reserve(void **state)
+{
+    queues_make();
+    expect_part(EVAL("for i = 2, 900 do r('XADD', 's', i, 'f', 'v') end "
+                     "r('XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 's', '>') "
+                     "return r('XACK', 's', 'g', 500)"),
+                ":1\r\n");
+    disk_fill(0);
+    expect_part("XACKDEL s g IDS 1 2", "*1\r\n:1\r\n");
+    expect_part(EVAL("return r('XACKDEL', 's', 'g', 'ACKED', 'IDS', 1, 3)"), "*1\r\n:1\r\n");
+    expect_part("XDELEX s DELREF IDS 1 4", "*1\r\n:1\r\n");
+    expect_part("XTRIM s MAXLEN 0 ACKED", ":1\r\n");
+    expect_part("DELEX lock IFEQ me", ":1\r\n");
+    expect_part("SET lock me IFNE other", "DISKFULL");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_full_disk, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_conditional_deletes_need_no_reserve, setup, teardown),
         cmocka_unit_test_setup_teardown(test_full_disk, setup_sharded, teardown),
         cmocka_unit_test_setup_teardown(test_full_memory, setup, teardown),
         cmocka_unit_test_setup_teardown(test_full_memory, setup_sharded, teardown),

@@ -90,6 +90,12 @@ static void test_options(void **state)
     expect("SET k v IFEQ ifne GET", MACHINE_BY_LANE, WIRE_FEATURE_REDIS_74);
     expect("XADD acked MAXLEN ~ 5 * acked delref", MACHINE_BY_LANE, 0);
     expect("XADD s MINID 5 7-1 keepref 1", MACHINE_BY_LANE, 0);
+    expect("SET k v GET IFNE ifeq", MACHINE_BY_LANE, WIRE_FEATURE_DELETES);
+    expect("DELEX k", MACHINE_BY_LANE, WIRE_FEATURE_DELETES);
+    expect("XADD s NOMKSTREAM MINID ~ 5 LIMIT 9 ACKED * f v", MACHINE_BY_LANE,
+           WIRE_FEATURE_DELETES);
+    expect("XTRIM s KEEPREF MAXLEN 5", MACHINE_BY_LANE, WIRE_FEATURE_DELETES);
+    expect("XTRIM s MAXLEN = 5 delref", MACHINE_BY_LANE, WIRE_FEATURE_DELETES);
     expect("XTRIM s LIMIT 1 MAXLEN", MACHINE_BY_LANE, 0);
 }
 

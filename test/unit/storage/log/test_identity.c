@@ -109,6 +109,22 @@ static void test_size_limits_keep_the_other_marks(void **state)
     }
 }
 
+static void test_version_5_keeps_the_other_marks(void **state)
+{
+    for (unsigned mark = 0; mark <= IDENTITY_FIELD_TTLS; mark++) {
+        BUFFER_AUTO struct buffer text = {0};
+        struct identity id = sample;
+        assert_true(identity_mark(&id, mark));
+        assert_true(identity_mark(&id, IDENTITY_ABOVE_46));
+        identity_encode(&text, &id);
+        assert_memory_equal(text.data, "torc-identity 5\n", 16);
+        assert_int_equal(identity_decode(buffer_slice(&text), &id), 0);
+        assert_false(identity_mark(&id, IDENTITY_ABOVE_46));
+        assert_int_equal(id.upgraded, mark != IDENTITY_FENCED);
+        assert_int_equal(id.field_ttls, mark == IDENTITY_FIELD_TTLS);
+    }
+}
+
 static void test_every_damage_is_noticed(void **state)
 {
     BUFFER_AUTO struct buffer text = {0};
@@ -131,7 +147,7 @@ static void test_every_damage_is_noticed(void **state)
 static void test_newer_and_foreign(void **state)
 {
     struct identity id;
-    assert_int_equal(identity_decode(slice_str("torc-identity 5\nanything\n"), &id), ST_VERSION);
+    assert_int_equal(identity_decode(slice_str("torc-identity 6\nanything\n"), &id), ST_VERSION);
     assert_int_equal(identity_decode(slice_str("torc-identity 0\n"), &id), ST_CORRUPT);
     assert_int_equal(identity_decode(slice_str("torc-identity 01\n"), &id), ST_CORRUPT);
     assert_int_equal(identity_decode(slice_str("# a configuration\nport=7400\n"), &id), ST_CORRUPT);
@@ -224,6 +240,7 @@ int main(void)
         cmocka_unit_test(test_upgraded),
         cmocka_unit_test(test_marks),
         cmocka_unit_test(test_size_limits_keep_the_other_marks),
+        cmocka_unit_test(test_version_5_keeps_the_other_marks),
         cmocka_unit_test(test_every_damage_is_noticed),
         cmocka_unit_test(test_newer_and_foreign),
         cmocka_unit_test(test_save_is_atomic),
