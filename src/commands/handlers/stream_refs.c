@@ -49,20 +49,23 @@ static struct readers readers_of(struct call *c, struct collection *stream)
 
 uint64_t stream_trim_with_refs(struct call *c, struct collection *stream, uint64_t count)
 {
-    struct stream_entry entry;
-    if (count == 0 || !type_stream_at(stream, count - 1, &entry))
+    if (count == 0)
         return 0;
     READERS_AUTO struct readers readers = readers_of(c, stream);
-    struct stream_pending_query query = {.range = {type_stream_first_id(stream), entry.id},
-                                         .limit = UINT64_MAX};
+    struct stream_id first = type_stream_first_id(stream);
+    struct stream_entry entry;
+    if (!type_stream_at(stream, count - 1, &entry)) /* last, so that one run asks for all three */
+        return 0;
+    struct stream_pending_query query = {.range = {first, entry.id}, .limit = UINT64_MAX};
     for (struct slice names = buffer_slice(&readers.names); leaf_take_word(&names, &query.group);) {
         BUFFER_AUTO struct buffer ids = {0};
         struct stream_pending pending;
         struct stream_walk walk;
         stream_pending_walk(stream, query, &walk);
+        /* Entries that were deleted earlier stay pending. A run that has met a cold node takes all
+         * ids, to ask for the nodes that their removal needs. */
         while (stream_pending_next(&walk, &pending))
-            if (type_stream_get(stream, pending.id,
-                                &entry)) /* those deleted earlier stay pending */
+            if (type_stream_get(stream, pending.id, &entry) || !call_going(c))
                 stream_id_append(&ids, pending.id);
         for (struct slice rest = buffer_slice(&ids); stream_id_take(&rest, &pending.id);)
             stream_pending_remove(stream, query.group, pending.id);

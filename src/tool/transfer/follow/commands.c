@@ -31,7 +31,7 @@ static int take_count(struct slice *in, uint8_t kind, size_t max, size_t *ret_co
 static void finish_words(struct command_words *w)
 {
     buffer_reserve(&w->memory, SPARE_WORDS * sizeof(struct slice));
-    w->may_trim_less = false;
+    w->trim_may_differ = false;
     w->argv = (void *)w->memory.data;
     w->argc = w->memory.len / sizeof(struct slice);
 }
@@ -189,10 +189,12 @@ static struct time_place adapt_options(struct command_words *w, size_t at)
 /* The source replaces ~ by the exact result, but leaves LIMIT, which is only valid with ~. */
 static void adapt_trimming(struct command_words *w)
 {
-    bool by_exact_id = false, by_groups = false;
+    bool by_exact_id = false, by_length = false, acked = false, delref = false;
     for (size_t at = 2; at < w->argc;) {
         by_exact_id |= is(w, at, "minid") && is(w, at + 1, "=");
-        by_groups |= is(w, at, "delref") || is(w, at, "acked");
+        by_length |= is(w, at, "maxlen");
+        acked |= is(w, at, "acked");
+        delref |= is(w, at, "delref");
         if (is(w, at, "limit") && at + 1 < w->argc)
             remove_words(w, at, 2);
         else if (is(w, at, "keepref"))
@@ -204,7 +206,7 @@ static void adapt_trimming(struct command_words *w)
         else
             break;
     }
-    w->may_trim_less = by_exact_id && by_groups;
+    w->trim_may_differ = (by_exact_id && (acked || delref)) || (by_length && acked);
 }
 
 static struct time_place adapt_restore(struct command_words *w)

@@ -123,11 +123,12 @@ static int add_write(struct mirror *m, struct failure *failure)
                 "torc: the source ran %.*s, and Torc may order or choose its elements differently. "
                 "Check the move with --verify.\n",
                 (int)w->argv[0].len, (const char *)w->argv[0].data);
-    if (w->may_trim_less && !m->has_warned_of_trim)
-        fputs("torc: WARNING: the source trims by MINID with ACKED or DELREF. With ~ it replicates "
-              "that inexactly, so Torc may keep more entries. Check the move with --verify.\n",
-              stderr);
-    m->has_warned_of_trim |= w->may_trim_less;
+    if (w->trim_may_differ && !m->has_warned_of_trim)
+        fputs(
+            "torc: WARNING: the source trims a stream with ACKED or DELREF, which it may replicate "
+            "inexactly. Torc may then keep other old entries. Check the move with --verify.\n",
+            stderr);
+    m->has_warned_of_trim |= w->trim_may_differ;
     struct evictions *e = &m->evictions[m->database];
     e->has_built |= evictions_write_builds(w->argc, w->argv, &m->deleted);
     if (e->has_built && e->has_exceeded) {        /* this fails, before the write can spoil a key */
