@@ -62,10 +62,9 @@ uint64_t stream_trim_with_refs(struct call *c, struct collection *stream, uint64
         struct stream_pending pending;
         struct stream_walk walk;
         stream_pending_walk(stream, query, &walk);
-        /* Entries that were deleted earlier stay pending. A run that has met a cold node takes all
-         * ids, to ask for the nodes that their removal needs. */
+        /* Entries that were deleted earlier stay pending. */
         while (stream_pending_next(&walk, &pending))
-            if (type_stream_get(stream, pending.id, &entry) || !call_going(c))
+            if (type_stream_get(stream, pending.id, &entry))
                 stream_id_append(&ids, pending.id);
         for (struct slice rest = buffer_slice(&ids); stream_id_take(&rest, &pending.id);)
             stream_pending_remove(stream, query.group, pending.id);

@@ -11,6 +11,9 @@
 #define WAITS_MAX 16
 /* XREADGROUP descends three times in turn: to its group, to the entries, to the pending ones. */
 #define STREAM_WAITS_MAX 32
+/* A trim by DELREF descends four times: to the groups, to both ends of their pending entries, to
+ * those between, and to their owners. */
+#define DELREF_WAITS_MAX (STREAM_WAITS_MAX * 4 / 3)
 
 /* "*" expands to about 40 members from all over a collection, each twice. "**" expands to pairs of
  * number and member. A leading "?" marks a random result, for which only lengths are compared. */
@@ -272,6 +275,13 @@ static const struct command *command_of(const char *sample)
     return command_find(slice_word(&rest));
 }
 
+static unsigned waits_max(const char *sample)
+{
+    if (command_of(sample)->does == DO_xtrim && strstr(sample, "DELREF") != NULL)
+        return DELREF_WAITS_MAX;
+    return sample[0] == 'X' ? STREAM_WAITS_MAX : WAITS_MAX;
+}
+
 static void test_each(void **state)
 {
     bool changed = true;
@@ -288,7 +298,7 @@ static void test_each(void **state)
         unsigned waits = run(samples[i], true, &cold);
         if (!slice_equal(buffer_slice(&warm), buffer_slice(&cold)))
             fail_msg("%s differs when cold", samples[i]);
-        if (waits == 0 || waits > (samples[i][0] == 'X' ? STREAM_WAITS_MAX : WAITS_MAX))
+        if (waits == 0 || waits > waits_max(samples[i]))
             fail_msg("%s waited %u times", samples[i], waits);
     }
 }
