@@ -1,4 +1,4 @@
-"""A TCP listener on loopback for mock servers."""
+"""A TCP listener on loopback, or a Unix socket, for mock servers."""
 
 import contextlib
 import socket
@@ -12,10 +12,10 @@ class Listener:
     accept(). The kernel restarts the call after a signal, by descriptor number, and the number may be another test's
     listener by then."""
 
-    def __init__(self, serve, port=0):
+    def __init__(self, serve, port=0, path=None):
         self._serve_one = serve
-        self._socket = socket.create_server(("127.0.0.1", port), backlog=64)
-        self.port = self._socket.getsockname()[1]
+        self._socket = socket.create_server(path or ("127.0.0.1", port), family=socket.AF_UNIX if path else socket.AF_INET, backlog=64)
+        self.port = None if path else self._socket.getsockname()[1]
         self.closed = threading.Event()
         self._thread = threading.Thread(target=self._accept, daemon=True)
         self._thread.start()

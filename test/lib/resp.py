@@ -99,15 +99,17 @@ def _hashable(value):
 
 
 class Conn:
-    """One connection. Not safe for use by several threads."""
+    """One connection, to a port or to the path of a Unix socket. Not safe for use by several threads."""
 
     def __init__(self, port, host="127.0.0.1", timeout_s=DEFAULT_TIMEOUT_S, receive_buffer_bytes=None):
-        self.sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+        is_path = isinstance(port, str) and "/" in port
+        self.sock = socket.socket(socket.AF_UNIX if is_path else socket.AF_INET, socket.SOCK_STREAM)
         if receive_buffer_bytes:
             self.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer_bytes)
         self.sock.settimeout(timeout_s)
-        self.sock.connect((host, port))
-        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.sock.connect(port if is_path else (host, port))
+        if not is_path:
+            self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.buf = bytearray()
         self.at = 0
 

@@ -40,6 +40,7 @@ struct session *session_create(struct front *home, const struct session_options 
     s->host = options->host;
     s->fd = options->fd;
     s->peer_local = options->peer_local;
+    s->peer_unix = options->peer_unix;
     snprintf(s->peer, sizeof(s->peer), "%s", options->peer);
     snprintf(s->local, sizeof(s->local), "%s", options->local);
     s->id = client_id_take(&home->group->next_client_id);

@@ -65,6 +65,7 @@ struct session_options {
     const char *local; /* "127.0.0.1:7400" */
     int fd;            /* for CLIENT LIST and ops->gone() */
     bool peer_local;   /* over loopback or a socket file: DEBUG `local`, protected mode */
+    bool peer_unix;    /* over a socket file: both addresses are "PATH:0" */
     /* Of a connection that others have spoken to: */
     bool authenticated; /* it gave the password */
     uint8_t protocol;   /* 2 or 3, 0: the default */

@@ -22,7 +22,7 @@
 /* A session that is idle this long frees its buffers. */
 #define IDLE_TRIM_US          2000000
 #define CLIENT_NAME_BYTES_MAX 512
-#define SESSION_ADDRESS_BYTES 64
+#define SESSION_ADDRESS_BYTES 112 /* the longest is a Unix socket's path with ":0" */
 
 enum session_wait {
     WAIT_NONE,
@@ -138,7 +138,7 @@ struct session {
     /* Decided by a cluster state that may be outdated (unconfirmed.h): */
     bool provisional_login, certificate_refused;
     uint16_t provisional_number; /* the number passed to SELECT; 0: none */
-    bool peer_local, no_evict, no_touch;
+    bool peer_local, peer_unix, no_evict, no_touch;
     bool overfills;  /* see admit_size.h */
     uint8_t level;   /* CONSISTENCY: enum cluster_level */
     bool counts_own; /* DBSIZE counts only the slots that this node serves (cluster_client.h) */

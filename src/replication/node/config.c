@@ -90,6 +90,7 @@ void settings_unref(struct settings *s)
     buffer_free(&s->notes.ignored);
     buffer_free(&s->notes.users);
     buffer_free(&s->notes.unless_joins);
+    buffer_free(&s->notes.socket_error);
     free(s->notes.redis_dump);
     free(s->file);
     free(s);
@@ -341,6 +342,15 @@ bool config_hash_ok(struct slice text)
     return whole && kib <= CONFIG_HASH_KIB_MAX && passes <= CONFIG_HASH_PASSES_MAX;
 }
 
+/* Octal, and at most 777. */
+static bool is_file_mode(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.data[i] < '0' || text.data[i] > (i + 3 < text.len ? '0' : '7'))
+            return false;
+    return true;
+}
+
 /* Rules of single texts that a length can't express. */
 static int check_text(unsigned index, struct slice text)
 {
@@ -348,6 +358,8 @@ static int check_text(unsigned index, struct slice text)
         return ST_INVALID;
     if (index == CONFIG_INDEX_password && config_is_hash(text))
         return config_hash_ok(text) ? 0 : ST_INVALID;
+    if (index == CONFIG_INDEX_unixsocketperm && !is_file_mode(text))
+        return ST_INVALID;
     if (index == CONFIG_INDEX_audit_log && config_audit_classes(text) == 0)
         return ST_INVALID;
     if (index == CONFIG_INDEX_cluster_secret && text.len > 0 &&
@@ -580,6 +592,8 @@ void config_allowed(unsigned index, char *out, size_t bytes)
     case KIND_SECRET:
         if (row->max == 0)
             snprintf(out, bytes, "empty");
+        else if (index == CONFIG_INDEX_unixsocketperm)
+            snprintf(out, bytes, "an octal number between 0 and 777 inclusive");
         else
             snprintf(out, bytes, "a text of %lld to %lld bytes%s", (long long)row->min,
                      (long long)row->max, text_rule(index));

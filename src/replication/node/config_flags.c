@@ -185,7 +185,6 @@ static bool value_is_optional(int index)
 struct redis_flags {
     struct config_redis lines;
     bool saves;       /* the last --save asks for snapshots */
-    bool unix_socket; /* the last --unixsocket names one */
     bool may_persist; /* nothing but `--appendonly no` has switched persistence off */
 };
 
@@ -305,7 +304,8 @@ static int parse_flag(struct redis_flags *redis, struct settings *s, struct argu
     /* After a redis.conf, --appendonly and --io-threads are ignored as they are in that file. */
     bool idle = config_redis_is_idle(flag->name) &&
                 (index < 0 || index == CONFIG_INDEX_save || s->notes.redis_dump != NULL);
-    if (index >= 0 && !idle) {
+    bool lenient = config_redis_is_of_socket(index) && s->notes.redis_dump != NULL;
+    if (index >= 0 && !idle && !lenient) {
         int st = parse_setting(redis, s, a, flag, index, error);
         if (index == CONFIG_INDEX_persistence &&
             (s->persistence || !glob_match(slice_str("*appendonly"), flag->name, true)))
@@ -321,21 +321,7 @@ static int parse_flag(struct redis_flags *redis, struct settings *s, struct argu
         flag->value = "";
     if (index == CONFIG_INDEX_save) /* without a shell, "" arrives with its quotes */
         redis->saves = flag->value[strspn(flag->value, "\"' ")] != '\0';
-    if (slice_is_word(flag->name, "unixsocket"))
-        redis->unix_socket = flag->value[0] != '\0';
     return parse_line(redis, s, a, flag, error);
-}
-
-/* With --port 0 Torc picks a free port, where Redis would open none. After a redis.conf, released
- * builds accept that. */
-static int check_unix_socket(const struct redis_flags *redis, const struct settings *s,
-                             char error[CONFIG_ERROR_BYTES])
-{
-    if (!redis->unix_socket || s->port != 0 || s->notes.redis_dump != NULL)
-        return 0;
-    config_error(error, "flag --unixsocket: with port 0 Redis serves only its Unix socket, and "
-                        "Torc has none: choose a port");
-    return ST_INVALID;
 }
 
 static bool parse_request(const struct flag *flag, struct config_request *request)
@@ -484,8 +470,6 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
     apply_save(&redis, s);
     if (st == 0)
         st = config_redis_end_tls(&redis.lines, s, error);
-    if (st == 0)
-        st = check_unix_socket(&redis, s, error);
     request->backup = role.value != NULL && strcmp(role.value, "backup") == 0;
     return st == 0 && role.name.len > 0 ? check_role(s, role.value, error) : st;
 }

@@ -169,6 +169,50 @@ static void infer_mode(struct settings *s)
         s->mode = MODE_QUORUM;
 }
 
+static int check_no_tcp(const struct settings *s, char error[CONFIG_ERROR_BYTES])
+{
+    if (s->unixsocket[0] == '\0')
+        config_error(error,
+                     "%.400s: with port 0 Redis serves only its Unix socket, and there is no "
+                     "unixsocket: set it, or choose a port",
+                     s->file != NULL ? s->file : "flag --include");
+    else if (s->join[0] != '\0' || s->expect > 0 || s->found_anew)
+        config_error(
+            error,
+            "port 0 opens only the Unix socket, but a node of a cluster needs TCP: choose a port");
+    else
+        return 0;
+    return ST_INVALID;
+}
+
+/* Released builds start with a redis.conf that has a port, whatever it says about the Unix socket.
+ * After such a file they also take --port 0 for any free port. */
+static int settle_socket(struct settings *s, char error[CONFIG_ERROR_BYTES])
+{
+    struct config_notes *n = &s->notes;
+    bool of_redis = n->redis_dump != NULL, named = s->unixsocket[0] != '\0';
+    n->no_tcp =
+        s->port == 0 && (of_redis ? n->no_tcp && s->source[CONFIG_INDEX_port] == FROM_FILE : named);
+    n->socket_optional =
+        of_redis && !n->no_tcp && s->source[CONFIG_INDEX_unixsocket] != FROM_ENVIRONMENT;
+    const char *why_not = (const char *)n->socket_error.data;
+    if (why_not != NULL && !n->socket_optional) {
+        config_error(error, "%s", why_not);
+        return ST_INVALID;
+    }
+    if (named && n->socket_optional && s->tls == TLS_REQUIRED &&
+        s->tls_auth_clients == TLS_AUTH_YES)
+        why_not = "clients need a certificate, and the socket would admit them without one. To "
+                  "allow that, give the path in TORC_UNIXSOCKET";
+    if (why_not != NULL) {
+        config_warn(s, "unixsocket is ignored: %s", why_not);
+        s->unixsocket[0] = '\0';
+    }
+    if (n->no_tcp && s->source[CONFIG_INDEX_peer_port] != FROM_DEFAULT)
+        config_warn(s, "peer-port is ignored: port 0 opens only the Unix socket");
+    return n->no_tcp ? check_no_tcp(s, error) : 0;
+}
+
 int config_load(struct settings *s, int argc, char **argv, char **environment, config_read_fn *read,
                 struct config_request *ret_request, char error[CONFIG_ERROR_BYTES])
 {
@@ -199,11 +243,14 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
         st = config_flags_parse(s, argc, argv, &request, error);
     relax_unused_tls(s);
     infer_mode(s);
+    if (st == 0)
+        st = settle_socket(s, error);
     if (st == 0 && !request.help && !request.version && !request.markdown && !request.hash_password)
         st = config_check(s, error);
     if (st < 0)
         return st;
-    if (s->notes.redis_dump != NULL && s->source[CONFIG_INDEX_address] == FROM_DEFAULT)
+    if (s->notes.redis_dump != NULL && !s->notes.no_tcp &&
+        s->source[CONFIG_INDEX_address] == FROM_DEFAULT)
         config_warn(s,
                     "%s has no bind: Redis would listen on all addresses, and Torc listens only on "
                     "the local ones. Add 'bind *' or 'bind 127.0.0.1'",

@@ -30,7 +30,8 @@ static const struct idle_row {
     {"appendonly", IGNORED, NULL, NULL},
     {"save", IGNORED, NULL, NULL},
     {"io-threads", IGNORED, NULL, NULL},
-    {"unixsocket", DOUBTFUL, "", "Torc has no Unix socket. Connect to its port"},
+    {"unixsocketgroup", DOUBTFUL, "",
+     "the socket gets the group of torcd, or that of its directory if this has the setgid bit"},
     {"min-replicas-to-write", DOUBTFUL, "0",
      "in a cluster a write needs a majority of the replicas, and a standalone node has none"},
     {"min-slaves-to-write", DOUBTFUL, "0",
@@ -87,7 +88,7 @@ static const char ignored_patterns[] =
     /* connections */
     "bind-source-addr gopher-enabled io-threads-do-reads lookahead max-new-* mptcp prefetch-* "
     "rdma-* socket-mark-id tls-auto-reload-interval tls-client-* tls-dh-params-file "
-    "tls-prefer-server-ciphers tls-session-* unixsocketgroup unixsocketperm";
+    "tls-prefer-server-ciphers tls-session-*";
 
 static const struct {
     const char *name;
@@ -217,7 +218,8 @@ char *config_redis_path(const struct config_redis *r, struct slice path)
 
 static bool is_path(unsigned index)
 {
-    return glob_match(slice_str("*-file"), slice_str(config_name(index)), false);
+    return index == CONFIG_INDEX_unixsocket ||
+           glob_match(slice_str("*-file"), slice_str(config_name(index)), false);
 }
 
 bool config_redis_takes_words(int index)
@@ -319,7 +321,7 @@ static void nearest_value(int index, struct slice value, struct buffer *out)
     }
 }
 
-int config_redis_line(struct config_redis *r, struct settings *s, const char *where,
+static int apply_line(struct config_redis *r, struct settings *s, const char *where,
                       const struct slice *words, unsigned count, int *ret_index,
                       char error[CONFIG_ERROR_BYTES])
 {
@@ -391,6 +393,23 @@ int config_redis_line(struct config_redis *r, struct settings *s, const char *wh
     return set_words(r, s, where, (unsigned)index, words + 1, count - 1, error);
 }
 
+bool config_redis_is_of_socket(int index)
+{
+    return index == CONFIG_INDEX_unixsocket || index == CONFIG_INDEX_unixsocketperm;
+}
+
+int config_redis_line(struct config_redis *r, struct settings *s, const char *where,
+                      const struct slice *words, unsigned count, int *ret_index,
+                      char error[CONFIG_ERROR_BYTES])
+{
+    int st = apply_line(r, s, where, words, count, ret_index, error);
+    if (st == 0 || !config_redis_is_of_socket(config_find(words[0])))
+        return st;
+    if (s->notes.socket_error.len == 0)
+        buffer_append(&s->notes.socket_error, error, strlen(error) + 1);
+    return 0;
+}
+
 /* --- after the last line --- */
 
 static void set_default(const struct config_redis *r, struct settings *s, unsigned index,
@@ -447,12 +466,6 @@ int config_redis_end(struct config_redis *r, struct settings *s, const char *pat
     free(s->notes.redis_dump);
     s->notes.redis_dump = config_redis_path(r, slice_str(r->dump[0] ? r->dump : REDIS_DUMP));
     set_default(r, s, CONFIG_INDEX_port, REDIS_PORT);
-    if (r->tls_port == 0 && r->no_plain_port && s->port == 0) {
-        config_error(error,
-                     "%.400s: with port 0 Redis serves only its Unix socket, and Torc has none: "
-                     "choose a port",
-                     path);
-        return ST_INVALID;
-    }
+    s->notes.no_tcp = r->no_plain_port;
     return config_redis_end_tls(r, s, error);
 }

@@ -15,10 +15,15 @@
 
 #define SETTINGS_TABLE(X)                                                                          \
     X(INT, port, "port", NULL, "7400", 0, 65535, NULL, START,                                      \
-      "TCP port for clients; 0 lets the system choose one")                                        \
+      "TCP port for clients; 0 lets the system choose one, or with unixsocket opens none")         \
     X(TEXT, address, "address", "bind", "127.0.0.1 -::1", 1, 1024, NULL, START,                    \
       "addresses to listen on, separated by spaces; * for all; those with a leading - are "        \
       "optional")                                                                                  \
+    X(TEXT, unixsocket, "unixsocket", NULL, "", 0, 1024, NULL, START,                              \
+      "path of a Unix socket for clients, at most 107 bytes; it has logins, but no TLS; empty: "   \
+      "none")                                                                                      \
+    X(TEXT, unixsocketperm, "unixsocketperm", NULL, "0", 1, 8, NULL, START,                        \
+      "mode of the socket's file in octal, such as 770; 0: as the umask allows")                   \
     X(INT, peer_port, "peer-port", NULL, "7401", 0, 65535, NULL, START,                            \
       "port for other nodes, TCP and UDP; 0 lets the system choose one")                           \
     X(TEXT, peer_address, "peer-address", NULL, "", 0, 1024, NULL, START,                          \

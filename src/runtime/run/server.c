@@ -28,6 +28,7 @@
 #include "net/os.h"
 #include "net/peer_mac.h"
 #include "net/peers.h"
+#include "net/socket_file.h"
 #include "node/node.h"
 #include "node/shares.h"
 #include "relay/shards.h"
@@ -251,25 +252,6 @@ static int shards_make(struct server *server, char error[CONFIG_ERROR_BYTES])
     return st;
 }
 
-static int listen_all(struct server *server, char error[CONFIG_ERROR_BYTES])
-{
-    const struct settings *s = server->settings;
-    struct listener_set *set = &server->listeners;
-    int st = listener_open(s->address, (unsigned)s->port, (int)s->tcp_backlog, server->sizes.shards,
-                           "--port", set, error);
-    for (unsigned i = 0; st == 0 && i < set->count; i++) {
-        st = shard_thread_listen(server->shared.threads[i % set->copies], set->fds[i]);
-        if (st == 0)
-            set->fds[i] = -1; /* the thread's from now on */
-        else
-            snprintf(error, CONFIG_ERROR_BYTES, "too many addresses to listen on");
-    }
-    struct shard_thread *first = server->shared.threads[0];
-    if (st == 0 && s->etcd_address[0] != '\0')
-        st = grpc_conns_open(first, s, server->dir.disk, &first->grpc, error);
-    return st;
-}
-
 static int threads_start(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
     for (unsigned i = 0; i < server->shared.count; i++) {
@@ -337,7 +319,11 @@ static void banner(const struct server *server)
                       : server->settings->tls_auth_clients == TLS_AUTH_YES
                           ? " --tls --cacert CA_FILE --cert FILE --key FILE"
                           : " --tls --cacert CA_FILE";
-    if (server_begins_alone(server))
+    const char *path = server->settings->unixsocket;
+    if (server->settings->notes.no_tcp)
+        log_file_tell("torcd %s serves on socket %s. Try: torc -s %s put name value", TORC_VERSION,
+                      path, path);
+    else if (server_begins_alone(server))
         log_file_tell("torcd %s serves on port %u. Try: torc -h %s:%u%s put name value   or   "
                       "redis-cli -h %.*s -p %u%s",
                       TORC_VERSION, port, host, port, tls, (int)strcspn(bare, "]"), bare, port,
@@ -346,6 +332,8 @@ static void banner(const struct server *server)
         log_file_tell("torcd %s listens on port %u, and serves as soon as its cluster does. To "
                       "check: torc -h %s:%u%s status",
                       TORC_VERSION, port, host, port, tls);
+    if (server->socket != NULL && !server->settings->notes.no_tcp)
+        log_file_tell("It also listens on socket %s.", path);
     if (!server->durable)
         log_file_tell("Nothing is kept: persistence (appendonly) is no, so all data is lost when "
                       "torcd stops.");
@@ -415,7 +403,7 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     if (st == 0)
         st = server_tls_open(server, error);
     if (st == 0)
-        st = listen_all(server, error);
+        st = server_listen(server, error);
     if (st == 0 && server->durable && settings->source[CONFIG_INDEX_data_dir] == FROM_DEFAULT)
         st = defaults_save(&server->dir, DEFAULTS_CLIENT_PORT, (unsigned)settings->port, error);
     defaults_end(&server->defaults);
@@ -585,6 +573,8 @@ static void drain(struct server *server)
     const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
     uint64_t end_us = os_mono_us() + (uint64_t)s->shutdown_timeout * 1000000;
     server_cluster_leave(server, end_us);
+    socket_file_close(server->socket);
+    server->socket = NULL;
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_call(server->shared.threads[i], thread_drain, NULL);
     while (atomic_load(&server->shared.clients) > 0 && os_mono_us() < end_us &&
@@ -670,6 +660,7 @@ void server_free(struct server *server)
     front_group_free(server->fronts);
     server_users_changed(server, NULL);
     listener_close(&server->listeners);
+    socket_file_close(server->socket);
     if (server->shared.committer != NULL)
         committer_close(server->shared.committer);
     __atomic_store_n(&server->shared.node, NULL, __ATOMIC_RELEASE);

@@ -26,6 +26,7 @@ struct figures_board;
 struct http;
 struct http_login;
 struct server_advertise;
+struct socket_file;
 struct top_page;
 
 struct server {
@@ -36,6 +37,7 @@ struct server {
     struct shard_thread_shared shared;
     struct front_group *fronts;
     struct listener_set listeners;
+    struct socket_file *socket; /* NULL: none */
     struct defaults defaults;
     struct datadir dir;
     struct tier_alarm alarm;
@@ -76,6 +78,9 @@ bool server_stop_awaited(struct server *server);
 
 /* It is of no cluster, and was not told to become a member of one. */
 bool server_begins_alone(const struct server *server);
+
+/* server_listen.c: call before the shards' threads start. */
+int server_listen(struct server *server, char error[CONFIG_ERROR_BYTES]);
 
 /* server_recover.c: opens the log, replays it into the shards, starts the committer. */
 int server_recover(struct server *server, char error[CONFIG_ERROR_BYTES]);

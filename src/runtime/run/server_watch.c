@@ -151,8 +151,9 @@ static void take_over(void *ctx, int fd)
 
 static void welcome(struct server_watch *w, int fd)
 {
-    if (conn_welcome(&w->server->shared, fd))
-        stand_in_take(w->stand_in, fd);
+    bool is_unix;
+    if (conn_welcome(&w->server->shared, fd, &is_unix))
+        stand_in_take(w->stand_in, fd, is_unix);
 }
 
 /* Clients that shards' threads handed over. One may be handed over just as the stand-in ends: it

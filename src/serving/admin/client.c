@@ -90,6 +90,8 @@ static void append_flags(struct buffer *out, const struct session *s)
         buffer_append_str(out, "B");
     if (s->closing)
         buffer_append_str(out, "c");
+    if (s->peer_unix)
+        buffer_append_str(out, "U");
     if (s->no_evict)
         buffer_append_str(out, "e");
     if (s->no_touch)

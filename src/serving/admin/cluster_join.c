@@ -54,8 +54,22 @@ static bool parse_address(struct call *c, struct slice text, char to[JOIN_BYTES_
     return true;
 }
 
+static bool has_only_socket(const struct call *c)
+{
+    struct node_process process = {0};
+    if (call_settings(c)->unixsocket[0] == '\0' || c->node->hooks.process == NULL)
+        return false;
+    c->node->hooks.process(c->node->hooks.ctx, &process);
+    return process.tcp_port == 0;
+}
+
 static bool can_be_of_cluster(struct call *c)
 {
+    if (has_only_socket(c)) {
+        reply_error(c, "ERR this node has only a Unix socket (port 0), and a cluster needs TCP. "
+                       "Restart it with a port");
+        return false;
+    }
     if (c->node->cluster != NULL)
         return true;
     if (!c->node->durable)

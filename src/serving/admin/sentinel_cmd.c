@@ -28,7 +28,7 @@ static struct sentinel_address own_address(const struct call *c)
     const struct settings *settings = call_settings(c);
     const char *local = c->session->local, *colon = strrchr(local, ':');
     struct sentinel_address at = {0};
-    if (colon == NULL)
+    if (colon == NULL || c->session->peer_unix)
         return at;
     int bracket = local[0] == '[';
     at.port = (unsigned)strtoul(colon + 1, NULL, 10);
@@ -64,8 +64,21 @@ static bool is_named(const struct call *c)
     return false;
 }
 
+/* A standalone node names itself by own_address(). */
+static bool check_has_address(struct call *c)
+{
+    bool has = !c->session->peer_unix || cluster_look_clustered(c);
+    if (!has)
+        reply_error(
+            c,
+            "ERR a standalone node answers SENTINEL only on its TCP port, not on the Unix socket");
+    return has;
+}
+
 static bool check_named(struct call *c)
 {
+    if (!check_has_address(c))
+        return false;
     bool named = is_named(c);
     if (!named)
         reply_error(c, "ERR No such master with that name"); /* libraries compare this text */
@@ -124,6 +137,8 @@ static void reply_master(struct call *c, struct slice name, const struct master 
 void cmd_sentinel_address(struct call *c)
 {
     struct master master = master_find(c);
+    if (!check_has_address(c))
+        return;
     if (!master.up || !is_named(c)) {
         reply_null_array(c);
         return;
@@ -143,6 +158,8 @@ void cmd_sentinel_master(struct call *c)
 void cmd_sentinel_masters(struct call *c)
 {
     struct master master = master_find(c);
+    if (!check_has_address(c))
+        return;
     const char *names = call_settings(c)->sentinel_names;
     struct slice name;
     unsigned count = 0;

@@ -157,6 +157,7 @@ static void take_node(struct backup_source *s, const struct resp_reply *row, str
         node->client.interactive = false;
         node->client.keyspace = 0;
         node->client.keyspace_name[0] = '\0';
+        node->client.address.is_socket = false;
         copy_text(host, node->client.address.host, sizeof(node->client.address.host));
         node->client.address.port = (uint16_t)item(row, 2)->integer;
         node->used = &node->client;

@@ -94,7 +94,8 @@ int bench_servers_find(struct client *client, struct load_field *f, struct failu
     int st = client_call_words(client, failure, &reply, 2, (const char *[]){"CLUSTER", "SLOTS"});
     if (st < 0)
         return st;
-    size_t rows = reply.type == RESP_REPLY_ARRAY ? reply.count : 0;
+    /* With --socket all requests take the socket, and its node routes them. */
+    size_t rows = reply.type == RESP_REPLY_ARRAY && !client->address.is_socket ? reply.count : 0;
     for (size_t i = 0; st == 0 && i < rows; i++) {
         name_of(client, item(&reply.items[i], 2), name);
         st = take_slots(f, &reply.items[i], add(f, name), failure);

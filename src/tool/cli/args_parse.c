@@ -110,6 +110,9 @@ static int apply_parsed(struct args *args, enum option_id id, const char *value,
         for (unsigned i = 0; st == 0 && i < args->servers.count; i++)
             args->servers.items[i].port = (uint16_t)number;
         return st;
+    case OPTION_SOCKET:
+        args->servers.count = 1;
+        return address_of_socket(value, failure, &args->servers.items[0]);
     case OPTION_KEYSPACE:
         args->keyspace_given = true;
         return set_keyspace(args, value, failure);
@@ -601,6 +604,21 @@ static int settle_secure(struct args *args, struct failure *failure)
                        s->insecure ? "--insecure" : "--key");
 }
 
+/* A socket has no TLS. Its options still count where torc may also connect to other servers. */
+static int check_socket(const struct args *args, struct failure *failure)
+{
+    option_set tls = OPTION_BIT(OPTION_TLS) | OPTION_BIT(OPTION_CACERT) | OPTION_BIT(OPTION_CERT);
+    bool one_server = args->action == ARGS_COMMAND || args->action == ARGS_EXPORT ||
+                      args->action == ARGS_WATCH || args->action == ARGS_TOP ||
+                      args->action == ARGS_ETCD || args->action == ARGS_BENCH;
+    if (args->given & (OPTION_BIT(OPTION_SERVER) | OPTION_BIT(OPTION_PORT)))
+        return failure_set(failure, ST_INVALID, "--socket names the server: leave out -h and -p.");
+    if ((args->given & tls) && one_server)
+        return failure_set(failure, ST_INVALID,
+                           "a socket has no TLS: leave out --tls and the certificates, or use -h.");
+    return 0;
+}
+
 int args_parse(int argc, char **argv, struct failure *failure, struct args *ret_args)
 {
     struct args args = {
@@ -609,6 +627,8 @@ int args_parse(int argc, char **argv, struct failure *failure, struct args *ret_
         .bench = bench_defaults,
     };
     int st = parse(argc, argv, failure, &args);
+    if (st == 0 && (args.given & OPTION_BIT(OPTION_SOCKET)))
+        st = check_socket(&args, failure);
     if (st == 0)
         st = settle_secure(&args, failure);
     if (st < 0) {

@@ -97,7 +97,7 @@ static void append_torc(const struct args *args, const struct client *client, st
     buffer_append_str(out, args->in_session ? "" : "torc ");
     if (!args->in_session &&
         (strcmp(client->address.host, usual.host) != 0 || client->address.port != usual.port)) {
-        buffer_append_str(out, "-h ");
+        buffer_append_str(out, client->address.is_socket ? "-s " : "-h ");
         address_append(out, &client->address);
         buffer_append_str(out, " ");
     }

@@ -277,8 +277,11 @@ static void change_server(struct repl *r, struct slice text)
     BUFFER_AUTO struct buffer name = {0};
     buffer_append_slice(&name, text);
     buffer_append_u8(&name, '\0');
-    struct address address = {.port = r->client->address.port};
-    if (address_parse((char *)name.data, &failure, &address) < 0) {
+    const struct address *now = &r->client->address;
+    struct address address = {.port = now->is_socket ? ADDRESS_PORT : now->port};
+    int st = name.data[0] == '/' ? address_of_socket((char *)name.data, &failure, &address)
+                                 : address_parse((char *)name.data, &failure, &address);
+    if (st < 0) {
         print_failure(r, &failure);
         return;
     }

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/un.h>
 
 #include "base/number.h"
 
@@ -73,8 +74,28 @@ int address_parse_list(const char *text, struct failure *failure, struct address
     return 0;
 }
 
+int address_of_socket(const char *path, struct failure *failure, struct address *ret_address)
+{
+    size_t len = strlen(path), len_max = sizeof((struct sockaddr_un){0}.sun_path) - 1;
+    if (len == 0 || len > len_max)
+        return failure_set(failure, ST_INVALID, "the path of a socket must have 1 to %zu bytes.",
+                           len_max);
+    *ret_address = (struct address){.is_socket = true};
+    memcpy(ret_address->host, path, len + 1);
+    return 0;
+}
+
+bool address_equal(const struct address *a, const struct address *b)
+{
+    return a->is_socket == b->is_socket && a->port == b->port && strcmp(a->host, b->host) == 0;
+}
+
 void address_append(struct buffer *out, const struct address *address)
 {
+    if (address->is_socket) {
+        buffer_append_str(out, address->host);
+        return;
+    }
     bool brackets = strchr(address->host, ':') != NULL;
     buffer_printf(out, brackets ? "[%s]:%u" : "%s:%u", address->host, address->port);
 }

@@ -1,6 +1,7 @@
-/* Where a server is: host[:port], [::1]:port, or a redis:// address. */
+/* Where a server is: host[:port], [::1]:port, a Unix socket, or a redis:// address. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/buffer.h"
@@ -13,6 +14,7 @@
 struct address {
     char host[ADDRESS_HOST_BYTES_MAX + 1];
     uint16_t port;
+    bool is_socket; /* `host` is the path of a Unix socket, and `port` is 0 */
 };
 
 #define ADDRESS_LIST_MAX 16
@@ -28,7 +30,11 @@ int address_parse(const char *text, struct failure *failure, struct address *ret
 /* Several of them, with commas between. Those without a port get that of the list's first one. */
 int address_parse_list(const char *text, struct failure *failure, struct address_list *ret_list);
 
-/* "host:port", with brackets where the host has colons. */
+int address_of_socket(const char *path, struct failure *failure, struct address *ret_address);
+
+bool address_equal(const struct address *a, const struct address *b);
+
+/* "host:port", with brackets where the host has colons; or the socket's path. */
 void address_append(struct buffer *out, const struct address *address);
 
 #define ADDRESS_PASSWORD_BYTES_MAX 255

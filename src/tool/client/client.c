@@ -232,7 +232,7 @@ static int open_first(struct client *client, struct failure *failure)
     unsigned at = 0, answers = all->count;
     int st = ST_CLOSED;
     uint64_t share_ms = client->timeout_ms / all->count;
-    while (at + 1 < all->count && memcmp(&all->items[at], &client->address, sizeof(all->items[at])))
+    while (at + 1 < all->count && !address_equal(&all->items[at], &client->address))
         at++;
     for (unsigned i = 0; i < all->count; i++) {
         unsigned which = (at + i) % all->count;

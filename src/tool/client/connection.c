@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/buffer.h"
@@ -15,8 +16,9 @@
 #include "client/now.h"
 #include "client/service.h"
 
-#define RECEIVE_BYTES  (64u << 10)
-#define TIMEOUT_MS_MAX (1u << 30) /* what poll can take */
+#define RECEIVE_BYTES   (64u << 10)
+#define BACKLOG_POLL_MS 10
+#define TIMEOUT_MS_MAX  (1u << 30) /* what poll can take */
 
 struct connection {
     int fd;
@@ -156,17 +158,9 @@ static int shake(struct connection *c, struct failure *failure)
     }
 }
 
-int connection_open(const struct address *address, const struct secure *secure, uint64_t timeout_ms,
-                    struct failure *failure, struct connection **ret_connection)
+static int open_tcp(struct connection *c, const struct address *address,
+                    const struct secure *secure, struct failure *failure)
 {
-    struct connection *c = mem_zalloc(sizeof(*c));
-    c->fd = -1;
-    c->timeout_ms = timeout_ms;
-    c->reader = resp_reply_reader_create(&resp_reply_default_limits);
-    BUFFER_AUTO struct buffer name = {0};
-    address_append(&name, address);
-    snprintf(c->name, sizeof(c->name), "%.*s", (int)name.len, (char *)name.data);
-
     char port[8];
     snprintf(port, sizeof(port), "%u", address->port);
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found = NULL;
@@ -186,6 +180,45 @@ int connection_open(const struct address *address, const struct secure *secure, 
         st = secure->on ? secure_create(secure, address->host, failure, &c->tls) : 0;
     if (c->tls != NULL)
         st = shake(c, failure);
+    return st;
+}
+
+/* While the server's backlog is full, connect() fails, and no event tells when it has room. */
+static int open_socket(struct connection *c, const char *path, struct failure *failure)
+{
+    struct sockaddr_un at = {.sun_family = AF_UNIX};
+    snprintf(at.sun_path, sizeof(at.sun_path), "%.*s", (int)sizeof(at.sun_path) - 1, path);
+    uint64_t since_ms = now_ms();
+    c->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    while (c->fd < 0 || connect(c->fd, (const struct sockaddr *)&at, sizeof(at)) < 0) {
+        if (errno == ENOENT || errno == ECONNREFUSED)
+            return failure_set(failure, ST_CLOSED,
+                               "no server listens on socket %s. Is torcd running, with this path "
+                               "as its unixsocket?",
+                               path);
+        if (errno != EAGAIN)
+            return failure_errno(failure, errno, "can't connect to socket", path);
+        if (c->timeout_ms > 0 && now_ms() - since_ms >= c->timeout_ms)
+            return timed_out(c, "did not take the connection", failure);
+        if (interrupt_poll(NULL, 0, BACKLOG_POLL_MS) < 0 && interrupt_pending())
+            return failure_set(failure, ST_AGAIN, "interrupted.");
+    }
+    return 0;
+}
+
+int connection_open(const struct address *address, const struct secure *secure, uint64_t timeout_ms,
+                    struct failure *failure, struct connection **ret_connection)
+{
+    struct connection *c = mem_zalloc(sizeof(*c));
+    c->fd = -1;
+    c->timeout_ms = timeout_ms;
+    c->reader = resp_reply_reader_create(&resp_reply_default_limits);
+    BUFFER_AUTO struct buffer name = {0};
+    address_append(&name, address);
+    snprintf(c->name, sizeof(c->name), "%.*s", (int)name.len, (char *)name.data);
+
+    int st = address->is_socket ? open_socket(c, address->host, failure)
+                                : open_tcp(c, address, secure, failure);
     if (st < 0) {
         connection_close(c);
         return st;

@@ -1,4 +1,4 @@
-/* One TCP connection to a server: requests are queued, replies come in their order.
+/* One connection to a server: requests are queued, replies come in their order.
  *
  * Both directions move at once, so a pipeline of any length can't lock up two full sockets. Nothing
  * waits longer than timeout_ms (0: forever) without a byte moving; SIGINT ends any wait (after

@@ -1,6 +1,7 @@
 #include "command/stats/monitor.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -10,6 +11,7 @@
 #include "node/shares.h"
 #include "wire/resp_quote.h"
 
+#define SOURCE_BYTES   (SESSION_ADDRESS_BYTES + sizeof("unix:"))
 #define CARRIED_AT_MAX 5 /* last index of a wrapped command: AT LOCAL MAXSTALE n STALENESS cmd */
 
 struct parcel { /* lines in an inbox */
@@ -188,20 +190,30 @@ static void line_add(struct buffer *out, const struct front *f, unsigned db, con
     buffer_append_str(out, "\r\n");
 }
 
+static const char *source_of(const struct session *s, char room[SOURCE_BYTES])
+{
+    if (!s->peer_unix)
+        return s->peer;
+    snprintf(room, SOURCE_BYTES, "unix:%.*s", (int)(strlen(s->peer) - strlen(":0")), s->peer);
+    return room;
+}
+
 void monitor_command(const struct session *s, const struct command *cmd, const struct slice *argv,
                      int argc)
 {
     if (!monitor_is_on(s->front))
         return;
     BUFFER_AUTO struct buffer line = {0};
-    line_add(&line, s->front, s->db, s->peer, cmd, argv, argc);
+    char room[SOURCE_BYTES];
+    line_add(&line, s->front, s->db, source_of(s, room), cmd, argv, argc);
     monitor_send(s->front, buffer_slice(&line));
 }
 
 void monitor_note(struct notices *n, const struct call *c)
 {
     BUFFER_AUTO struct buffer line = {0};
-    line_add(&line, c->front, c->db, c->session->peer, c->command, c->argv, c->argc);
+    char room[SOURCE_BYTES];
+    line_add(&line, c->front, c->db, source_of(c->session, room), c->command, c->argv, c->argc);
     notices_monitor(n, buffer_slice(&line));
 }
 

@@ -25,7 +25,7 @@ bool peer_list_is_own(const struct server *server, const struct peer_address *ad
     const struct shard_thread *t = server->shared.threads[0]; /* any thread has all addresses */
     if (peer_address_port(address) != server->listeners.port)
         return false;
-    for (unsigned i = 0; i < t->listener_count; i++) {
+    for (unsigned i = 0; i < t->tcp_listener_count; i++) {
         struct peer_address own = {.len = sizeof(own.at)};
         if (getsockname(t->listeners[i].fd, (struct sockaddr *)&own.at, &own.len) == 0 &&
             (peer_address_wildcard(&own) ? peer_address_here(address)

@@ -297,11 +297,18 @@ int server_cluster_open(struct server *server, char error[CONFIG_ERROR_BYTES])
     sc->views = server_views_create(&server->shared, sc->home, datadir_cluster(&server->dir) != 0);
     __atomic_store_n(&server->cluster, sc, __ATOMIC_RELEASE);
     int st = promise_read(sc, error);
+    bool no_tcp = server->settings->notes.no_tcp;
+    if (st == 0 && no_tcp && (datadir_cluster(&server->dir) != 0 || sc->promise.len > 0)) {
+        snprintf(error, CONFIG_ERROR_BYTES,
+                 "port 0 opens only the Unix socket, but the data directory belongs to a cluster: "
+                 "choose a port");
+        st = ST_SETTING;
+    }
     if (st == 0)
         st = peer_list_read(server, &server->peer_list, error);
     if (st == 0)
         st = server_founding(server, sc->promise.len > 0, &sc->founding, error);
-    if (st == 0)
+    if (st == 0 && !no_tcp)
         st = cluster_peers_open(server, &sc->peers, error);
     if (st == 0)
         st = server_cluster_driver_open(sc, error);

@@ -49,7 +49,7 @@ static enum cluster_own hook_own(void *ctx, struct slice address)
 static void hook_seek(void *ctx, const struct slice *addresses, unsigned count, bool asked)
 {
     struct server_cluster *sc = ctx;
-    for (unsigned i = 0; i < count; i++)
+    for (unsigned i = 0; sc->peers != NULL && i < count; i++)
         cluster_peers_seek(sc->peers, addresses[i], asked);
 }
 
@@ -155,7 +155,7 @@ static void hook_unfit(void *ctx, const char *text)
 static bool clients_here(const struct shard_thread *t)
 {
     bool usual = false;
-    for (unsigned i = 0; i < t->listener_count; i++) {
+    for (unsigned i = 0; i < t->tcp_listener_count; i++) {
         struct peer_address a = {.len = sizeof(a.at)};
         char host[PEER_ADDRESS_TEXT_BYTES];
         if (getsockname(t->listeners[i].fd, (struct sockaddr *)&a.at, &a.len) < 0 ||

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -19,14 +20,17 @@
 #include "command/only_reads.h"
 #include "command/session.h"
 #include "net/loop.h"
+#include "net/os.h"
 #include "net/peers.h"
 #include "node/config.h"
+#include "node/timing.h"
 #include "run/shard/peer_gone.h"
 #include "run/shard/shard_thread.h"
 #include "tls/tls.h"
 
 #define CONN_PIECES      16 /* of one writev */
 #define TICK_PARTS       10 /* a second */
+#define STALL_TICKS      2  /* to read what arrived while the thread stalled */
 #define KEEPALIVE_PROBES 3
 #define PUSHES_A_TURN    512     /* a write of some 3 us each */
 #define STALL_US         1000000 /* a client that takes no byte for so long has stopped reading */
@@ -38,10 +42,12 @@ struct conn {
     struct shard_thread *thread;
     struct session *session;
     struct list_node link, run_link, output_link, push_link, held_link;
-    bool finishing;           /* close when all replies are sent */
-    bool killed;              /* close at once */
-    bool output_full;         /* the session waits for output to drain */
-    bool heard;               /* its first bytes have come */
+    bool finishing;   /* close when all replies are sent */
+    bool killed;      /* close at once */
+    bool output_full; /* the session waits for output to drain */
+    bool heard;       /* its first bytes have come */
+    bool is_unix;
+    uint64_t input_us;        /* if is_unix: when its last bytes arrived */
     uint64_t output_bytes;    /* as counted in the metric client_output_bytes */
     bool room_made;           /* it was held back, and its session has not been told of the room */
     bool stalled;             /* the client has stopped reading */
@@ -159,13 +165,42 @@ static bool host_ended(void *host)
     return ((struct conn *)host)->socket.ended;
 }
 
+static bool tick_is_overdue(const struct shard_thread *t)
+{
+    uint64_t due_us = t->conns.ticked_us + CONN_TICK_US;
+    return loop_now(t->loop).mono_us >= due_us + timing_command_us(t->shared->node) / 2;
+}
+
+/* A Unix socket does not tell when its input arrived. Input that is found after a stall of this
+ * thread counts as sent at the stall's start, since it may be that old (command/abandoned.h). */
+static uint64_t arrival_us(const struct shard_thread *t)
+{
+    if (t->conns.stall_ticks > 0)
+        return t->conns.stalled_us;
+    return tick_is_overdue(t) ? t->conns.ticked_us : loop_now(t->loop).mono_us;
+}
+
+static void note_tick(struct shard_thread *t)
+{
+    if (tick_is_overdue(t)) {
+        t->conns.stalled_us = t->conns.ticked_us;
+        t->conns.stall_ticks = STALL_TICKS;
+    } else if (t->conns.stall_ticks > 0) {
+        t->conns.stall_ticks--;
+    }
+    t->conns.ticked_us = loop_now(t->loop).mono_us;
+}
+
 /* The kernel knows of the end before any byte ahead of it is read, with or without TLS or a ring.
  */
 static uint64_t host_left_us(void *host)
 {
+    const struct conn *c = host;
+    if (c->is_unix)
+        return peer_has_ended(c->socket.fd) ? os_mono_us() - c->input_us : 0;
     struct tcp_info info = {0};
     socklen_t len = sizeof(info);
-    if (getsockopt(((struct conn *)host)->socket.fd, IPPROTO_TCP, TCP_INFO, &info, &len) < 0 ||
+    if (getsockopt(c->socket.fd, IPPROTO_TCP, TCP_INFO, &info, &len) < 0 ||
         info.tcpi_state == TCP_ESTABLISHED)
         return 0;
     return info.tcpi_last_data_recv * UINT64_C(1000);
@@ -257,6 +292,8 @@ static void on_received(struct loop_socket *socket, ssize_t result)
     if (result == 0) {
         session_end(c->session);
     } else {
+        if (c->is_unix)
+            c->input_us = arrival_us(c->thread);
         session_received(c->session, (size_t)result);
         metrics_add(&c->thread->metrics->net_input_bytes, (uint64_t)result);
         metrics_add(&c->thread->metrics->socket_reads, 1);
@@ -264,9 +301,13 @@ static void on_received(struct loop_socket *socket, ssize_t result)
     make_runnable(c);
 }
 
+/* A Unix socket hangs up at an orderly close, too. As after a FIN of TCP, the commands that came
+ * before it still run, until a reply can't be sent. */
 static void on_hung_up(struct loop_socket *socket)
 {
-    conn_close(container_of(socket, struct conn, socket));
+    struct conn *c = container_of(socket, struct conn, socket);
+    if (!c->is_unix)
+        conn_close(c);
 }
 
 static void conn_run(struct conn *c)
@@ -494,10 +535,14 @@ static const struct loop_socket_ops socket_ops = {
     .closed = on_closed,
 };
 
-/* "127.0.0.1:5000" or "[::1]:5000"; true when the address is of this machine's loopback. */
+/* "127.0.0.1:5000", "[::1]:5000" or "PATH:0"; true when only this machine can reach it. */
 static bool address_format(const struct sockaddr_storage *address, char out[CONN_ADDRESS_MAX])
 {
     char text[INET6_ADDRSTRLEN] = "?";
+    if (address->ss_family == AF_UNIX) {
+        snprintf(out, CONN_ADDRESS_MAX, "%s:0", ((const struct sockaddr_un *)address)->sun_path);
+        return true;
+    }
     if (address->ss_family == AF_INET) {
         const struct sockaddr_in *in = (const struct sockaddr_in *)address;
         inet_ntop(AF_INET, &in->sin_addr, text, sizeof(text));
@@ -545,15 +590,15 @@ static bool is_denied(const struct node *node, const struct settings *s, bool is
     return !is_local && s->protected_mode && !auth_needed(node);
 }
 
-bool conn_welcome(const struct shard_thread_shared *shared, int fd)
+bool conn_welcome(const struct shard_thread_shared *shared, int fd, bool *ret_is_unix)
 {
     const struct settings *s = __atomic_load_n(&shared->node->settings, __ATOMIC_ACQUIRE);
-    struct sockaddr_storage peer = {0};
-    socklen_t len = sizeof(peer);
-    char text[CONN_ADDRESS_MAX];
-    bool there = getpeername(fd, (struct sockaddr *)&peer, &len) == 0;
-    if (there && !is_denied(shared->node, s, address_format(&peer, text)))
+    struct conn_ends ends;
+    bool there = conn_ends_of(fd, &ends);
+    if (there && !is_denied(shared->node, s, ends.is_local)) {
+        *ret_is_unix = ends.is_unix;
         return true;
+    }
     if (there)
         refuse(fd, denied);
     else
@@ -565,8 +610,12 @@ bool conn_ends_of(int fd, struct conn_ends *ret_ends)
 {
     struct sockaddr_storage peer = {0}, local = {0};
     socklen_t peer_len = sizeof(peer), local_len = sizeof(local);
-    if (getpeername(fd, (struct sockaddr *)&peer, &peer_len) < 0 ||
-        getsockname(fd, (struct sockaddr *)&local, &local_len) < 0)
+    if (getsockname(fd, (struct sockaddr *)&local, &local_len) < 0)
+        return false;
+    ret_ends->is_unix = local.ss_family == AF_UNIX;
+    if (ret_ends->is_unix) /* the client's end has no name */
+        peer = local;
+    else if (getpeername(fd, (struct sockaddr *)&peer, &peer_len) < 0)
         return false;
     ret_ends->is_local = address_format(&peer, ret_ends->peer);
     address_format(&local, ret_ends->local);
@@ -623,6 +672,7 @@ static bool session_start(struct conn *c, int fd, const struct conn_ends *ends,
         .peer = ends->peer,
         .local = ends->local,
         .peer_local = ends->is_local,
+        .peer_unix = ends->is_unix,
         .fd = fd,
         .authenticated = talk != NULL && talk->authenticated,
         .protocol = talk != NULL ? talk->protocol : 0,
@@ -631,7 +681,7 @@ static bool session_start(struct conn *c, int fd, const struct conn_ends *ends,
         return false;
     const struct settings *s = settings_of(c->thread);
     c->thread->tls.port.answers = refers_node;
-    if (s->tls != TLS_OFF && options.protocol == 0)
+    if (s->tls != TLS_OFF && options.protocol == 0 && !ends->is_unix)
         conn_tls_accept(&c->thread->tls, &c->socket, c->thread->shared->tls, s, conn_tls_only);
     c->session = session_create(c->thread->front, &options);
     c->heard = talk != NULL && talk->input.len > 0;
@@ -664,6 +714,8 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
     list_node_init(&c->push_link);
     list_node_init(&c->held_link);
     c->thread = t;
+    c->is_unix = ends.is_unix;
+    c->input_us = arrival_us(t);
     if (!session_start(c, fd, &ends, talk)) {
         conn_count_out(t);
         close(fd);
@@ -711,6 +763,7 @@ void conn_tick_some(struct shard_thread *t)
 {
     if (unlikely(atomic_load_explicit(&t->shared->stands_in, memory_order_relaxed)))
         end_held_up(t);
+    note_tick(t);
     share_output(t);
     t->conns.may_evict = true;
     unsigned some = (t->conns.count + TICK_PARTS - 1) / TICK_PARTS;

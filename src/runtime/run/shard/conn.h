@@ -31,6 +31,8 @@ struct conn_set {
     struct list_head pushed;   /* have messages to send, in this turn or in one of the next */
     struct list_head held;     /* wait for room in client-output-memory */
     unsigned count;
+    uint64_t ticked_us, stalled_us; /* the last tick, and the one before the thread's last stall */
+    unsigned stall_ticks;           /* for so many more, new input may date from that stall */
     bool may_evict; /* since the last search one may have become fit to be closed for its output */
     bool draining;  /* the server stops: no new input is read */
 };
@@ -48,15 +50,16 @@ struct conn_talk {
 void conn_accept(struct shard_thread *thread, int fd, const struct conn_talk *talk);
 /* Whether who connected may talk to this node (protected-mode); else it is told, and fd is closed.
  * From any thread, for who answers in a shard's thread's place. */
-bool conn_welcome(const struct shard_thread_shared *shared, int fd);
+bool conn_welcome(const struct shard_thread_shared *shared, int fd, bool *ret_is_unix);
 
 /* --- shared with the etcd port's connections --- */
 
-#define CONN_ADDRESS_MAX (INET6_ADDRSTRLEN + 16)
+#define CONN_ADDRESS_MAX 112 /* the longest is a Unix socket's path with ":0" */
 
 struct conn_ends {
     char peer[CONN_ADDRESS_MAX], local[CONN_ADDRESS_MAX];
-    bool is_local; /* the peer is on this machine's loopback */
+    bool is_local; /* the peer is on this machine's loopback, or: */
+    bool is_unix;
 };
 
 bool conn_ends_of(int fd, struct conn_ends *ret_ends); /* false: the peer is gone already */

@@ -88,14 +88,27 @@ static void hasten_keepalive(int fd)
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &short_s, sizeof(short_s));
 }
 
-bool peer_has_closed(int fd)
+static int end_events(int fd)
 {
     struct pollfd p = {.fd = fd, .events = POLLRDHUP};
-    return poll(&p, 1, 0) == 1 && ((p.revents & POLLHUP) || holder_of_peer(fd) == HOLDER_NONE);
+    return poll(&p, 1, 0) == 1 ? p.revents : 0;
+}
+
+bool peer_has_ended(int fd)
+{
+    return end_events(fd) != 0;
+}
+
+bool peer_has_closed(int fd)
+{
+    int events = end_events(fd);
+    return events != 0 && ((events & POLLHUP) || holder_of_peer(fd) == HOLDER_NONE);
 }
 
 bool peer_is_gone(int fd)
 {
+    if (end_events(fd) & POLLHUP)
+        return true;
     enum holder holder = holder_of_peer(fd);
     if (holder == HOLDER_UNKNOWN)
         hasten_keepalive(fd);

@@ -4,6 +4,7 @@
  * - For a peer in this network namespace the kernel knows whether a process still has the socket.
  * - Any other peer answers a keepalive probe with a reset once its system has dropped the closed
  *   socket, which takes Linux a minute. So it gets these probes more often.
+ * - A Unix socket tells the two cases apart by itself.
  *
  * A peer that still waits is never taken for gone. */
 #pragma once
@@ -18,5 +19,7 @@ bool peer_sent_no_more(const struct loop_socket *socket);
 /* Call only while no output is pending, and a reset would lose nothing. If this returns false, the
  * reset may follow. Never blocks. */
 bool peer_is_gone(int fd);
+/* Whether the peer sends no more, even if the loop has not seen that, or input is still unread. */
+bool peer_has_ended(int fd);
 /* Whether a reset or a local close has come, even if the loop has not seen it. Sends no probes. */
 bool peer_has_closed(int fd);

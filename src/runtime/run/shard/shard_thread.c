@@ -22,6 +22,7 @@
 #include "node/timing.h"
 #include "run/shard/shard_env.h"
 
+#define CLIENTS_PASSED_MAX  16     /* to one thread; max-clients does not count them yet */
 #define TASKS_MAX           65536  /* in a mailbox; beyond, the sender parks its client */
 #define FRAMES_MAX          65536  /* from peers, beside their limit in bytes; beyond, lost */
 #define ENGINE_TURN_US      100000 /* an idle shard's engine gets a turn so often */
@@ -358,6 +359,7 @@ static void *body(void *argument)
     if (t->shared->io_uring)
         use_ring(t);
     loop_clock_update(t->loop);
+    t->conns.ticked_us = loop_now(t->loop).mono_us;
     loop_timer(t->loop, &t->tick, loop_now(t->loop).mono_us + CONN_TICK_US);
     while (!atomic_load_explicit(&t->stop, memory_order_relaxed))
         turn(t);
@@ -429,15 +431,54 @@ static void on_accepted(struct loop_listener *listener, int fd)
         log_event(LOG_WARNING, "accept_failed", "error=%s", strerror(-fd));
 }
 
-int shard_thread_listen(struct shard_thread *t, int fd)
+struct passed_client {
+    struct env_task task;
+    struct shard_thread *thread;
+    int fd;
+};
+
+static void take_passed(struct env_task *task, struct shard *on)
 {
-    if (t->listener_count == LISTENERS_MAX)
+    struct passed_client *p = container_of(task, struct passed_client, task);
+    atomic_fetch_sub(&p->thread->clients_passed, 1);
+    if (p->thread->conns.draining)
+        close(p->fd);
+    else
+        conn_accept(p->thread, p->fd, NULL);
+    free(p);
+}
+
+/* The Unix socket has one queue, so the thread that wakes first accepts a whole pool of
+ * connections. It passes them round. */
+static void on_accepted_unix(struct loop_listener *listener, int fd)
+{
+    struct shard_thread *t = listener->owner;
+    struct shard_thread_shared *shared = t->shared;
+    struct shard_thread *to =
+        shared->threads[atomic_fetch_add(&shared->unix_accepts, 1) % shared->count];
+    if (fd < 0 || to == t || atomic_load(&shared->stands_in) ||
+        atomic_load(&to->clients_passed) >= CLIENTS_PASSED_MAX) {
+        on_accepted(listener, fd);
+        return;
+    }
+    struct passed_client *p = mem_alloc(sizeof(*p));
+    *p = (struct passed_client){.task.run = take_passed, .thread = to, .fd = fd};
+    atomic_fetch_add(&to->clients_passed, 1);
+    shard_thread_post(to, &p->task);
+}
+
+int shard_thread_listen(struct shard_thread *t, int fd, bool is_unix)
+{
+    CHECK(t->listener_count == t->tcp_listener_count);
+    if (!is_unix && t->listener_count == LISTENERS_MAX)
         return ST_LIMIT;
     struct loop_listener *listener = &t->listeners[t->listener_count];
-    int st = loop_listen(t->loop, listener, fd, on_accepted, t);
-    if (st == 0)
-        t->listener_count++;
-    return st;
+    int st = loop_listen(t->loop, listener, fd, is_unix ? on_accepted_unix : on_accepted, t);
+    if (st < 0)
+        return st;
+    t->listener_count++;
+    t->tcp_listener_count += !is_unix;
+    return 0;
 }
 
 int shard_thread_start(struct shard_thread *t)

@@ -51,6 +51,7 @@ struct shard_thread_shared {
     _Atomic uint64_t log_room_bytes;       /* what the disk lets the whole log take; 0: no limit */
     _Atomic uint64_t grown_bytes;          /* by all tables, since a shard checked the heap */
     atomic_uint clients;                   /* connected, all threads */
+    atomic_uint unix_accepts;              /* picks the thread for a client of the Unix socket */
     atomic_uint clients_max;               /* what descriptors allow, beside max-clients */
     uint64_t client_output_bytes;          /* what client-output-memory 0 means; 0: no limit */
     bool core_each;                        /* there are more cores than shards */
@@ -82,11 +83,12 @@ struct shard_thread {
     struct shard_memory memory;
     struct conn_set conns;
     struct conn_tls tls;
-    struct grpc_conns *grpc; /* NULL: it does not serve the etcd port */
-    struct loop_listener listeners[LISTENERS_MAX];
-    unsigned listener_count, id;
-    bool live;        /* the shard may be touched */
-    bool engine_busy; /* wants another turn soon */
+    struct grpc_conns *grpc;                           /* NULL: it does not serve the etcd port */
+    struct loop_listener listeners[LISTENERS_MAX + 1]; /* those of TCP, then the Unix socket */
+    unsigned listener_count, tcp_listener_count, id;
+    atomic_uint clients_passed; /* by other threads, and still in `tasks` */
+    bool live;                  /* the shard may be touched */
+    bool engine_busy;           /* wants another turn soon */
     bool started, closed;
     bool sent; /* to peers, who may not be awake yet */
     atomic_bool stop;
@@ -122,8 +124,8 @@ struct shard_thread {
 int shard_thread_create(struct shard_thread_shared *shared, unsigned id,
                         struct shard_thread **ret_thread);
 void shard_thread_attach(struct shard_thread *t, struct shard *shard, struct front *front);
-/* Takes a listening socket over. */
-int shard_thread_listen(struct shard_thread *t, int fd);
+/* Takes a listening socket over. The Unix socket comes last. */
+int shard_thread_listen(struct shard_thread *t, int fd, bool is_unix);
 int shard_thread_start(struct shard_thread *t);
 /* Before the thread is live, or when it has ended, on the main thread: completes background work.
  * Waits a little when there is none. */

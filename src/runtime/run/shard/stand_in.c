@@ -21,7 +21,7 @@
 
 struct client {
     int fd;
-    bool authenticated, waits, closing;
+    bool authenticated, waits, closing, is_unix;
     bool strayed; /* has state (SELECT, READONLY) that can't be passed back to a shard */
     bool heard;   /* the first byte has arrived, so `secure` is valid */
     bool secure;  /* uses TLS, so its input is not read here */
@@ -61,7 +61,7 @@ static void client_remove(struct stand_in *s, unsigned at)
     memmove(&s->clients[at], &s->clients[at + 1], (s->count - at) * sizeof(*s->clients));
 }
 
-void stand_in_take(struct stand_in *s, int fd)
+void stand_in_take(struct stand_in *s, int fd, bool is_unix)
 {
     struct resp_limits limits = {.bulk_bytes = STAND_IN_REQUEST_BYTES,
                                  .query_bytes = 2 * STAND_IN_REQUEST_BYTES};
@@ -69,6 +69,7 @@ void stand_in_take(struct stand_in *s, int fd)
         client_remove(s, 0);
     struct client *c = mem_zalloc(sizeof(*c));
     c->fd = fd;
+    c->is_unix = is_unix;
     c->id = IDS_FROM + s->next_id++;
     c->authenticated = !s->handlers.needs_password(s->ctx);
     limits.unauthenticated = !c->authenticated;
@@ -270,7 +271,7 @@ static void refuse(int fd, const char *text)
 static bool hear(const struct stand_in *s, struct client *c)
 {
     uint8_t first;
-    enum config_tls tls = s->handlers.tls(s->ctx);
+    enum config_tls tls = c->is_unix ? TLS_OFF : s->handlers.tls(s->ctx);
     if (c->heard || recv(c->fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) != 1)
         return true;
     c->heard = true;

@@ -41,7 +41,8 @@ struct stand_in_handlers {
 struct stand_in *stand_in_create(const struct stand_in_handlers *handlers, void *ctx);
 void stand_in_free(struct stand_in *s); /* closes the remaining clients; NULL is allowed */
 
-void stand_in_take(struct stand_in *s, int fd); /* adds a client; takes ownership of fd */
+/* Adds a client, and takes ownership of fd. A client of the Unix socket needs no TLS. */
+void stand_in_take(struct stand_in *s, int fd, bool is_unix);
 /* Serves the clients that have input, or sleeps for up to timeout_ms. `waits_ms` is how long the
  * disk has not answered. */
 void stand_in_turn(struct stand_in *s, unsigned waits_ms, bool certain, int timeout_ms);

@@ -230,7 +230,7 @@ static void prefer_next_server(struct client *client)
 {
     const struct address_list *all = client->servers;
     for (unsigned i = 0; all != NULL && i < all->count; i++) {
-        if (memcmp(&all->items[i], &client->address, sizeof(client->address)) == 0) {
+        if (address_equal(&all->items[i], &client->address)) {
             client->address = all->items[(i + 1) % all->count];
             return;
         }

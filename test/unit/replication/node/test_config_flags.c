@@ -84,7 +84,7 @@ static void test_directives_are_flags(void **state)
 {
     expect("--maxmemory-samples|5|-port|1", "port", "1", "maxmemory-samples");
     expect("--oom-score-adj-values|0|-200|800|--masterauth|-x", "port", "7400", "masterauth");
-    expect("--unixsocket|/s", "port", "7400", "no Unix socket");
+    expect("--unixsocket|/s", "port", "7400", NULL);
     expect("--databases|1", "databases", "16", "databases");
     expect("--databases|32", "databases", "16", "KEYSPACE CREATE");
     expect("--maxmemory 1kb", "maxmemory", "1024", NULL);
@@ -102,7 +102,7 @@ static void test_directives_are_flags(void **state)
     expect(TLS "-c|tls = off|--tls-port|1|--port|0", "tls", "required", NULL);
     expect(TLS "-c|tls = optional|--tls-port|1|--port|0", "tls", "required", NULL);
     expect(TLS "-c|tls = required|--tls-port|1|--port|1", "tls", "required", NULL);
-    expect(TLS "--tls-port|1|--port|0|--unixsocket|/s", "port", "1", "no Unix socket");
+    expect(TLS "--tls-port|1|--port|0|--unixsocket|/s", "port", "1", NULL);
     expect(TLS "--tls-replication|yes", "peer-tls", "required", NULL);
 }
 
@@ -135,7 +135,12 @@ static void test_refusals(void **state)
         {"--user|torc|--port|1", "ACL rules"},
         {"--join|h|7001", "expected a flag"},
         {"--address|h|7001", "expected a flag"},
-        {"--port|0|--unixsocket|/s", "choose a port"},
+        {"--port|0|--unixsocket|/s|--join|h:1", "choose a port"},
+        {"--port|0|--unixsocket|/s|--expect|1", "choose a port"},
+        {"--unixsocket", "needs a value"},
+        {"--unixsocketperm|778", "octal"},
+        {"--unixsocketperm|1777", "octal"},
+        {"-c|port 0\nunixsocket /s\nunixsocketperm rw", "octal"},
         {TLS "--tls-port|1", "there is no tls-port"},
         {TLS "--tls-key-file-pass|SSS|--tls|required", "openssl pkey"},
     };
@@ -145,6 +150,43 @@ static void test_refusals(void **state)
             fail_msg("%s: %s", rows[i][0], error);
 }
 
+static void test_when_port_0_opens_no_port(void **state)
+{
+    static const struct {
+        const char *line;
+        bool no_tcp, socket_optional;
+    } rows[] = {
+        {"--port|0", false, false},
+        {"--unixsocket|/s", false, false},
+        {"--port|0|--unixsocket|/s", true, false},
+        {"-c|port = 0\nunixsocket = /s", true, false},
+        {"-c|port 0\nunixsocket /s", true, false},
+        {"-c|port 0|--unixsocket|/s", true, false},
+        {"-c|port 0\nunixsocket /s|--port|1", false, true},
+        {"-c|unixsocket /s|--port|0", false, true},
+        {"-c|unixsocket /s\nport = 0", false, true},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct settings *s = load(rows[i].line);
+        if (s == NULL || s->notes.no_tcp != rows[i].no_tcp ||
+            s->notes.socket_optional != rows[i].socket_optional)
+            fail_msg("%s", rows[i].line);
+        settings_unref(s);
+    }
+}
+
+static void test_socket_of_a_redis_conf_with_a_port(void **state)
+{
+    expect("-c|bind ::1\nunixsocket s\nunixsocketperm 0770\ndir /d", "unixsocket", "/d/s", NULL);
+    expect("-c|bind ::1\ndir /d|--unixsocket|s", "unixsocket", "s", NULL);
+    expect("-c|bind ::1\nunixsocket /s|--unixsocket", "unixsocket", "", NULL);
+    expect("-c|unixsocket /s # comment", "unixsocket", "", "takes one value");
+    expect("-c|unixsocket /s\nunixsocketperm 999", "unixsocket", "", "octal");
+    expect("-c|unixsocket /s|--unixsocketperm", "unixsocket", "", "octal");
+    expect("-c|port 1|--unixsocket|/s|/t", "unixsocket", "", "takes one value");
+    expect("-c|unixsocket /s\nunixsocketgroup web", "unixsocket", "/s", "setgid");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -152,6 +194,8 @@ int main(void)
         cmocka_unit_test(test_directives_are_flags),
         cmocka_unit_test(test_settings_keep_their_meaning),
         cmocka_unit_test(test_refusals),
+        cmocka_unit_test(test_when_port_0_opens_no_port),
+        cmocka_unit_test(test_socket_of_a_redis_conf_with_a_port),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -97,14 +97,14 @@ static void test_directives_take_effect(void **state)
 
 static void test_others_are_noted_once(void **state)
 {
-    struct settings *s = load("bind ::1\nsave 1 1\nhz 10\nsave 2 2\nmasterauth SSS\nunixsocket /s\n"
+    struct settings *s = load("bind ::1\nsave 1 1\nhz 10\nsave 2 2\nmasterauth SSS\ntls-ciphers x\n"
                               "dir /d\ndbfilename my.rdb\n",
                               "--appendonly", "no");
     assert_true(s->persistence);
     assert_true(slice_equal(buffer_slice(&s->notes.ignored),
                             slice_str("save hz masterauth dbfilename appendonly")));
     static const char warning[] =
-        "redis.conf:6: unixsocket is ignored: Torc has no Unix socket. Connect to its port";
+        "redis.conf:6: tls-ciphers is ignored: Torc's ciphers can't be chosen";
     assert_true(
         slice_equal(buffer_slice(&s->notes.warnings), slice_make(warning, sizeof(warning))));
     assert_string_equal(s->notes.redis_dump, "/d/my.rdb");

@@ -79,7 +79,7 @@ static int client_new(struct stand_in *s)
 {
     int fds[2];
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
-    stand_in_take(s, fds[1]);
+    stand_in_take(s, fds[1], false);
     return fds[0];
 }
 
@@ -232,7 +232,7 @@ static void test_more_after_the_end(void **state)
     int fds[2], least = 1;
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
     assert_int_equal(setsockopt(fds[1], SOL_SOCKET, SO_SNDBUF, &least, sizeof(least)), 0);
-    stand_in_take(*state, fds[1]);
+    stand_in_take(*state, fds[1], false);
     for (unsigned i = 0; i < 200; i++)
         strcat(many, "INFO\r\n");
     strcat(many, "QUIT\r\n");
@@ -278,6 +278,17 @@ static void test_tls_waits(void **state)
     need = TLS_OFF;
 }
 
+static void test_unix_socket_needs_no_tls(void **state)
+{
+    int fds[2];
+    need = TLS_REQUIRED;
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
+    stand_in_take(*state, fds[1], true);
+    assert_string_equal(talk(*state, fds[0], "PING\r\n", true), "+PONG\r\n");
+    close(fds[0]);
+    need = TLS_OFF;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -290,6 +301,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_half_a_command_is_tried_again, setup, teardown),
         cmocka_unit_test_setup_teardown(test_limits, setup, teardown),
         cmocka_unit_test_setup_teardown(test_tls_waits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_unix_socket_needs_no_tls, setup, teardown),
         cmocka_unit_test_setup_teardown(test_more_after_the_end, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
