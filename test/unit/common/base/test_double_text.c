@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/double_text.h"
+#include "base/prng.h"
 
 static const char *text_of(double value, bool shortest)
 {
@@ -56,11 +57,56 @@ static void test_every_magnitude(void **state)
     }
 }
 
+/* The shortest form of a normal number with a fraction, by the C library alone. */
+static void print_shortest(char *to, size_t size, double value)
+{
+    int after = -1; /* digits after the first */
+    do
+        snprintf(to, size, "%.*e", ++after, value);
+    while (after < 16 && strtod(to, NULL) != value);
+    char *e = strchr(to, 'e');
+    int exponent = (int)strtol(e + 1, NULL, 10);
+    if (after - exponent > 6 && abs(exponent) > 3)
+        snprintf(e, size - (size_t)(e - to), "e%+d", exponent);
+    else
+        snprintf(to, size, "%.*f", after - exponent, value);
+}
+
+static void assert_neighbors_as_printf(double middle)
+{
+    const double values[] = {nextafter(middle, 0), -middle, nextafter(middle, INFINITY)};
+    char printed[DOUBLE_TEXT_BYTES];
+    for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
+        snprintf(printed, sizeof(printed), "%.17g", values[i]);
+        assert_string_equal(text_of(values[i], false), printed);
+        if (values[i] == floor(values[i]))
+            continue;
+        print_shortest(printed, sizeof(printed), values[i]);
+        assert_string_equal(text_of(values[i], true), printed);
+    }
+}
+
+static void test_digits_are_those_of_printf(void **state)
+{
+    struct prng random = prng_make(1);
+    for (int n = -60; n <= 60; n++) {
+        assert_neighbors_as_printf(ldexp(1, n));
+        assert_neighbors_as_printf(pow(10, n));
+    }
+    for (int i = 0; i < 10000; i++) {
+        uint64_t bits = prng_u64(&random);
+        double whole = (double)(bits >> (11 + bits % 53) | 1);
+        assert_neighbors_as_printf(ldexp(whole, -(i % 90))); /* some are ties */
+        assert_neighbors_as_printf(whole / pow(10, i % 23)); /* as people write them */
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_forms_of_redis_74),
         cmocka_unit_test(test_every_magnitude),
+        cmocka_unit_test(test_digits_are_those_of_printf),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
