@@ -6,6 +6,9 @@
 #include "node/config.h"
 #include "node/log_splice.h"
 
+#define COMPARED_BYTES    512 /* a replaced string has at most one run in each piece of this size */
+#define REPLACED_RUNS_MAX 16
+
 int call_read_unassembled(struct call *c, const struct key *key, struct record *ret_record)
 {
     c->reads_parts = true;
@@ -69,6 +72,20 @@ uint64_t call_string_room(const struct call *c, const struct call_string *s,
     return bytes > 0 ? bytes : edit_length(edit, s->len);
 }
 
+static void edit_in_place(struct call *c, const struct key *key, const struct record *old,
+                          const struct edit *edit, enum event event)
+{
+    const struct record base = record_make(old->value, record_expiry(old), false);
+    if (c->place != NULL) {
+        c->place->ops->edit(c, key, &base, edit);
+    } else {
+        call_touch(c, key);
+        shard_edit(c->shard, key, &base, edit);
+        c->gate = c->shard->turn;
+    }
+    call_event(c, event, key);
+}
+
 void call_string_edit(struct call *c, const struct call_string *s, const struct edit *edit,
                       enum event event)
 {
@@ -79,13 +96,45 @@ void call_string_edit(struct call *c, const struct call_string *s, const struct 
         call_put(c, s->key, slice_make(to, len), call_expiry_kept(c, s->found, &s->record), event);
         return;
     }
-    const struct record base = record_make(s->record.value, record_expiry(&s->record), false);
-    if (c->place != NULL) {
-        c->place->ops->edit(c, s->key, &base, edit);
-    } else {
-        call_touch(c, s->key);
-        shard_edit(c->shard, s->key, &base, edit);
-        c->gate = c->shard->turn;
+    edit_in_place(c, s->key, &s->record, edit, event);
+}
+
+/* Trims the words that are equal from both ends of [begin, end). */
+static struct edit_run differing_run(const uint8_t *old, const uint8_t *new, size_t begin,
+                                     size_t end)
+{
+    while (end - begin > 8 && memcmp(old + begin, new + begin, 8) == 0)
+        begin += 8;
+    while (end - begin > 8 && memcmp(old + end - 8, new + end - 8, 8) == 0)
+        end -= 8;
+    return (struct edit_run){begin, slice_make(new + begin, end - begin)};
+}
+
+/* Returns the number of runs, or 0 if there are too many. */
+static size_t differing_runs(const uint8_t *old, struct slice new,
+                             struct edit_run runs[REPLACED_RUNS_MAX])
+{
+    size_t count = 0;
+    for (size_t at = 0; at < new.len; at += COMPARED_BYTES) {
+        size_t len = new.len - at < COMPARED_BYTES ? new.len - at : COMPARED_BYTES;
+        if (memcmp(old + at, new.data + at, len) == 0)
+            continue;
+        if (count == REPLACED_RUNS_MAX)
+            return 0;
+        runs[count++] = differing_run(old, new.data, at, at + len);
     }
-    call_event(c, event, s->key);
+    return count;
+}
+
+void call_string_replace(struct call *c, const struct key *key, const struct record *old,
+                         struct slice value, enum event event)
+{
+    struct edit_run runs[REPLACED_RUNS_MAX];
+    struct edit edit = {runs, 0};
+    if (c->place == NULL && value.len == old->value.len && !history_covers(c->shard, key))
+        edit.count = differing_runs(old->value.data, value, runs);
+    if (edit.count > 0)
+        edit_in_place(c, key, old, &edit, event);
+    else
+        call_put(c, key, value, record_expiry(old), event);
 }

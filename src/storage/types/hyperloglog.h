@@ -28,6 +28,10 @@ bool hyperloglog_is(struct slice value);
 bool hyperloglog_cached(struct slice value, int64_t *ret_estimate);
 /* Whether adding the element would change nothing. */
 bool hyperloglog_covers(struct slice value, struct slice element);
+/* Copies a dense value to *out, as merging and encoding it would. false: it is sparse or corrupt.
+ */
+bool hyperloglog_copy_dense(struct slice value, struct buffer *out);
+void hyperloglog_add_dense(struct buffer *copy, struct slice element);
 
 /* Returns false if the value is corrupt. Part of it may have been merged by then. */
 bool hyperloglog_merge(struct hyperloglog *h, struct slice value);

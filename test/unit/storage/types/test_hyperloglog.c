@@ -59,6 +59,54 @@ static void test_high_ranks(void **state)
     assert_false(hyperloglog_merge(&(struct hyperloglog){0}, buffer_slice(&value)));
 }
 
+static void test_dense_merge_keeps_the_higher_rank(void **state)
+{
+    BUFFER_AUTO struct buffer value = {0};
+    struct hyperloglog ours = {0}, theirs = {0}, both;
+    struct prng random = prng_make(1);
+    for (size_t i = 0; i < HYPERLOGLOG_REGISTERS; i++) {
+        uint8_t a = ours.registers[i] = (uint8_t)(prng_u64(&random) % 52);
+        uint8_t b = theirs.registers[i] = (uint8_t)(prng_u64(&random) % 52);
+        both.registers[i] = a > b ? a : b;
+    }
+    hyperloglog_encode(&theirs, &value);
+    for (size_t bit = 0; bit < (size_t)HYPERLOGLOG_REGISTERS * 6; bit++)
+        assert_int_equal(value.data[HEADER_BYTES + bit / 8] >> bit % 8 & 1,
+                         theirs.registers[bit / 6] >> bit % 6 & 1);
+    assert_true(hyperloglog_merge(&ours, buffer_slice(&value)));
+    assert_memory_equal(ours.registers, both.registers, sizeof(both.registers));
+}
+
+static void test_too_high_a_rank_is_found_anywhere(void **state)
+{
+    BUFFER_AUTO struct buffer value = {0};
+    BUFFER_AUTO struct buffer copy = {0};
+    for (size_t i = 0; i < HYPERLOGLOG_REGISTERS; i += 127) { /* from the first to the last */
+        for (uint8_t rank = 51; rank <= 52; rank++) {
+            struct hyperloglog h = {0};
+            h.registers[i] = rank;
+            hyperloglog_encode(&h, &value);
+            assert_int_equal(hyperloglog_copy_dense(buffer_slice(&value), &copy), rank == 51);
+            assert_int_equal(hyperloglog_merge(&h, buffer_slice(&value)), rank == 51);
+        }
+    }
+}
+
+static void test_adding_to_a_copy_gives_the_same_bytes(void **state)
+{
+    BUFFER_AUTO struct buffer value = {0};
+    BUFFER_AUTO struct buffer copy = {0};
+    struct hyperloglog h;
+    fill(&h, 5000, &value);
+    memset(value.data + 5, 1, HEADER_BYTES - 5); /* unused bytes, and a cached estimate */
+    assert_true(hyperloglog_copy_dense(buffer_slice(&value), &copy));
+    for (uint64_t n = 0; n < 200000; n++)
+        hyperloglog_add_dense(&copy, slice_make(&n, sizeof(n)));
+    fill(&h, 200000, &value);
+    assert_int_equal(copy.len, value.len);
+    assert_memory_equal(copy.data, value.data, value.len);
+}
+
 /* Each value is in memory of its exact size, so that a sanitizer sees a read beyond it. */
 static bool is_accepted(const uint8_t *bytes, size_t len)
 {
@@ -111,6 +159,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_round_trip),
         cmocka_unit_test(test_high_ranks),
+        cmocka_unit_test(test_dense_merge_keeps_the_higher_rank),
+        cmocka_unit_test(test_too_high_a_rank_is_found_anywhere),
+        cmocka_unit_test(test_adding_to_a_copy_gives_the_same_bytes),
         cmocka_unit_test(test_damage),
         cmocka_unit_test(test_runs_that_overflow),
     };
