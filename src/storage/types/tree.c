@@ -80,12 +80,19 @@ static bool find_child(struct nodes *n, struct tree_step *step, const struct tar
     return child.ref.bytes <= step->ref.bytes;
 }
 
+/* slice_equal() without a call. Names in one collection tend to differ at their ends. */
+static bool same_key(struct slice a, struct slice b)
+{
+    return a.len == b.len &&
+           (b.len == 0 || (a.data[b.len - 1] == b.data[b.len - 1] && leaf_compare(a, b) == 0));
+}
+
 /* Negative: the target comes after this entry. */
 static int compare(const struct target *target, struct slice key, uint64_t index)
 {
     if (target->by == BY_KEY)
         return leaf_compare(key, target->key);
-    return (target->by == BY_RANK ? index == target->rank : slice_equal(key, target->key)) ? 0 : -1;
+    return (target->by == BY_RANK ? index == target->rank : same_key(key, target->key)) ? 0 : -1;
 }
 
 static inline bool scan_entries(struct tree_step *step, struct target target,
