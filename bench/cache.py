@@ -9,7 +9,7 @@ import statistics
 import typing
 
 import costs
-from parts import Load, Plan, Result, alternate
+from parts import Figures, Load, Plan, Result, alternate, await_compactions, running
 from servers import Failed, Redis, Server, Torc, TorcCluster, ask
 
 EXPONENTS = 0.7, 0.9, 1.1
@@ -21,6 +21,9 @@ MIB = 1 << 20
 PAGE_BYTES = 20_000
 SMALL_LOG = "--table-memory 32mb --log-bytes-max 128mb --log-segment-bytes 16mb"
 DISKS = (40, "--table-memory 256mb", 2000), (40, SMALL_LOG, 1000), (400, SMALL_LOG, 3000)  # MiB of the limit, flags, MiB to write
+LARGE_MEMORY_BYTES = 256 * MIB
+LARGE_VALUE = "__rand_int__" * 80  # digits that differ in each request, or the store would compress the values away
+LARGE_STEP = 80_000  # requests of one run of the generator
 # Whether the key of a rank, among so many, has the common hash tag.
 LAYOUTS: dict[str, typing.Callable[[int, int], bool]] = {
     "None": lambda rank, keys: False,
@@ -82,6 +85,32 @@ def measure(plan: Plan) -> Result:
     with TorcCluster(plan.programs, "--shards", "1") as cluster:
         cases.append(writes(plan, cluster, "Three nodes", keys, plan.requests(20_000)))
     return {"keys": keys, "cases": cases, "rows": [zipf(plan, keys, exponent) for exponent in EXPONENTS]}
+
+
+def write_large(server: Server, requests: int) -> Figures:
+    """Returns after the compactions that the writes have caused, so that their CPU time counts."""
+    runs = [costs.load(server, max(800, min(LARGE_STEP, requests - at)), f"-P 16 -r 2000000000 SET {costs.KEY} {LARGE_VALUE}")
+            for at in range(0, requests, LARGE_STEP)]
+    await_compactions(server)
+    sent = sum(one["requests"] for one in runs)
+    return {"requests": sent, "per_s": sent / sum(one["requests"] / one["per_s"] for one in runs)}
+
+
+def large(plan: Plan) -> Result:
+    """A full cache of ten times the memory, and a server with the same writes that stays below its limit."""
+    limit, flags = plan.size(10 * LARGE_MEMORY_BYTES), f"--maxmemory {LARGE_MEMORY_BYTES // MIB}mb --shards 1"
+    keys = limit // (KEY_BYTES + len(costs.KEY) + len(LARGE_VALUE))
+    full, roomy = (Torc(plan.programs, *flags.split(), name=name) for name in ("Full", "Below the limit"))
+    with running(full, [roomy]) as servers:
+        for server, size in (full, limit), (roomy, 100 * limit):
+            ask(server.ports[0], f"KEYSPACE ALTER 0 MAXSIZE {size} POLICY allkeys-lru")
+            write_large(server, keys * 11 // 10)
+        if not full.info("evicted_keys"):
+            raise Failed("the fill has evicted nothing")
+        case = alternate(plan, "SET of new keys", "-P 16 SET", {one.name: (one, functools.partial(write_large, one, keys // 10)) for one in servers},
+                         plan.rounds())
+        return {"flags": flags, "limit": limit, "value_bytes": len(LARGE_VALUE), "cases": [case],
+                "peak_bytes": {one.name: one.peak_bytes() for one in servers}}
 
 
 def uneven(plan: Plan) -> Result:

@@ -11,12 +11,16 @@ import costs
 import datatypes
 from parts import (NO_REWRITE, SMALL_MEMORY, Figures, Load, Plan, Result, alternate, bench, fill, into_page_cache, redis_benchmark,
                    running)
-from servers import ERRORS, Failed, Kvrocks, Server, Torc, TorcAsOneRedis, TorcCluster, ask, wait_until
+from sequences import Sequence
+from servers import ERRORS, SLOTS, Failed, Kvrocks, Server, Torc, TorcAsOneRedis, TorcCluster, ValkeyCluster, ask, wait_until
 
 KEYS = 1_000_000
 CLUSTER_KEYS = 100_000
 COLD_VALUE_BYTES = 400
+COLD_FLAGS = *SMALL_MEMORY, "--shards", "2"  # as many as Kvrocks has workers
 KVROCKS_FLAGS = "--rocksdb.block_cache_size", "64", "--workers", "2"  # the cache is the sum of SMALL_MEMORY
+SYNCED = "--appendfsync", "always"
+WAITAOF = " ; WAITAOF 1 1 0"  # only the peer gets it: two of three copies are synced, as when Torc replies
 WARM_UP = 0.2  # as a share of one round
 BETWEEN_ROUNDS_S = 0.2  # the expected time to start the generator and to see that a server is idle
 SHORTEST_ROUND_S = 0.3
@@ -37,6 +41,7 @@ class Group:
     servers: int
     setup_s: float  # the expected time to start and fill the servers
     rows: dict[str, str]  # title: command
+    prepare: typing.Callable[[Server], None] | None = None  # before each round
 
 
 @contextlib.contextmanager
@@ -57,25 +62,47 @@ def sorted_set(plan: Plan) -> typing.Iterator[list[Server]]:
 @contextlib.contextmanager
 def beyond_memory(plan: Plan) -> typing.Iterator[list[Server]]:
     assert plan.programs.kvrocks
-    with running(Torc(plan.programs, *SMALL_MEMORY), [Kvrocks(plan.programs.kvrocks, *KVROCKS_FLAGS)]) as servers:
+    with running(Torc(plan.programs, *COLD_FLAGS), [Kvrocks(plan.programs.kvrocks, *KVROCKS_FLAGS)]) as servers:
         for server, flush in zip(servers, ("SAVE", "FLUSHMEMTABLE")):
             fill(plan, server, plan.size(KEYS), f"--value-bytes {COLD_VALUE_BYTES}")
             ask(server.ports[0], flush)
-        for server, folder in zip(servers, ("rocks", "db")):
-            server.settle(limit_s=20, window_s=0.5)
-            into_page_cache(f"{server.dir}/data/{folder}")
+        for server in servers:
+            into_page_cache(server)
         yield servers
 
 
 @contextlib.contextmanager
-def three_nodes(plan: Plan, kind: type[TorcCluster] = TorcCluster) -> typing.Iterator[list[Server]]:
-    with running(kind(plan.programs), [plan.replicated_peer()]) as servers:
+def three_nodes(plan: Plan, kind: type[TorcCluster] = TorcCluster, peer_flags: tuple[str, ...] = (),
+                sharded: bool = False) -> typing.Iterator[list[Server]]:
+    peer = ValkeyCluster(str(plan.programs.valkey), *NO_REWRITE, *peer_flags) if sharded else plan.replicated_peer(*peer_flags)
+    with running(kind(plan.programs), [peer]) as servers:
         wait_until("transactions", lambda: ask(servers[0].ports[0], "MSET a 1 b 1"))
         if kind is TorcCluster:  # TorcAsOneRedis waits for that when it starts
             wait_until("settled leaders", lambda: costs.leaders_stay(servers[0], 2))
         for server in servers:
             fill(plan, server, plan.size(CLUSTER_KEYS))
         yield servers
+
+
+def like_with_like() -> list[Group]:
+    """The peer waits for a synced majority, or spreads its keys over three primaries, or both."""
+    routed, plain = "valkey-benchmark SET key:{tag}:N VALUE", "valkey-benchmark SET key:N VALUE"
+    mset = {"MSET of 10": "valkey-benchmark MSET" + " key:N VALUE" * 10 + WAITAOF}
+    synced = functools.partial(three_nodes, peer_flags=SYNCED)
+    return [Group("Three nodes, against WAITAOF", synced, 2, 15, {"SET": routed + WAITAOF, **mset}),
+            Group("Three nodes as one Redis, against WAITAOF", functools.partial(synced, kind=TorcAsOneRedis), 2, 15, {"SET": plain + WAITAOF, **mset}),
+            Group("Three nodes, against a cluster", functools.partial(three_nodes, sharded=True), 2, 20, {"SET": routed}),
+            Group("Three nodes, against a cluster with WAITAOF", functools.partial(synced, sharded=True), 2, 20, {"SET": routed + WAITAOF})]
+
+
+def sequence_for(plan: Plan, server: Server, request: str) -> Sequence:
+    """valkey-benchmark draws a {tag} from all slots, so it takes fewer numbers to make about as many keys."""
+    assert plan.programs.valkey_benchmark
+    if isinstance(server, TorcCluster):
+        request = request.removesuffix(WAITAOF)
+    elif not isinstance(server, ValkeyCluster):
+        request = request.replace("{tag}", "plain")
+    return Sequence(plan.programs.valkey_benchmark, request, max(1, plan.size(CLUSTER_KEYS) // (SLOTS if "{tag}" in request else 1)))
 
 
 def groups(plan: Plan) -> list[Group]:
@@ -88,14 +115,21 @@ def groups(plan: Plan) -> list[Group]:
             "GET": f"torc bench get --keys {keys}", "SET": f"torc bench set --keys {keys}",
             "pipelined GET": f"torc bench get -P 16 --keys {keys}", "pipelined SET": f"torc bench set -P 16 --keys {keys}"}),
         Group("Large sorted set", sorted_set, servers, 25, {"pipelined ZADD": f"redis-benchmark -P 16 -r {keys} ZADD zset N element:N"}),
-        Group("Beyond memory", beyond_memory, 2, 40, {"pipelined GET, uniform": cold, "pipelined GET, zipf": f"{cold} --spread zipf"}),
+        Group("Beyond memory", beyond_memory, 2, 40, {"pipelined GET, uniform": cold, "pipelined GET, zipf": f"{cold} --spread zipf"},
+              into_page_cache),
         Group("Three nodes", three_nodes, 2, 15, replicated),
-        Group("Three nodes as one Redis", functools.partial(three_nodes, kind=TorcAsOneRedis), 2, 15, replicated)]
+        Group("Three nodes as one Redis", functools.partial(three_nodes, kind=TorcAsOneRedis), 2, 15, replicated),
+        *(like_with_like() if plan.programs.valkey_benchmark else [])]
     return [group for group in every if plan.programs.kvrocks or group.start is not beyond_memory]
 
 
 def warmed_up(plan: Plan, server: Server, command: str, seconds: float) -> Load:
     """Warms the server up, and returns a load that runs the command for about `seconds`."""
+    if command.startswith("valkey-benchmark "):
+        sequence = sequence_for(plan, server, command.removeprefix("valkey-benchmark "))
+        sequence.send_for(server, 1)
+        server.settle()
+        return functools.partial(sequence.send_for, server, max(1, int(seconds)))
     if command.startswith("torc bench "):
         arguments = command.removeprefix("torc bench ")
         bench(plan, server, f"{arguments} --for {WARM_UP * seconds * 1000:.0f}ms", may_stall=True)
@@ -157,9 +191,9 @@ def measure(plan: Plan) -> Result:
                 seconds = round_s(plan, deadline - time.monotonic(), len(group.rows) - done, every[number:])
                 with step(plan, title, deadline):
                     loads = {one.name: (one, warmed_up(plan, one, command, seconds)) for one in servers}
-                    cases.append({"group": group.title, **alternate(plan, title, command, loads, plan.rounds())})
+                    cases.append({"group": group.title, **alternate(plan, title, command, loads, plan.rounds(), group.prepare)})
                     missing.remove(f"{group.title}: {title}")
     if not cases:
         raise Failed("no row was measured")
     return {"cases": cases, "missing": missing, "keys": plan.size(KEYS), "cold_bytes": plan.size(KEYS) * COLD_VALUE_BYTES,
-            "flags": " ".join(SMALL_MEMORY), "kvrocks_flags": " ".join(KVROCKS_FLAGS)}
+            "flags": " ".join(COLD_FLAGS), "kvrocks_flags": " ".join(KVROCKS_FLAGS)}

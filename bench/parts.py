@@ -38,6 +38,7 @@ class Plan:
     short: bool
     within_s: int  # the time limit of the headline
     full_round_s: float = ROUND_S
+    cases: tuple[str, ...] = ()  # of the sweep; empty: all
 
     def size(self, full: int) -> int:
         return max(1, round(full * self.scale) // (50 if self.quick else 1))
@@ -109,14 +110,18 @@ def etcd_load(plan: Plan, server: Server, arguments: str) -> Figures:
     return dict(json.loads(output(plan.programs.etcd_load, *arguments.split(), f"127.0.0.1:{ports[etcd_leader(ports)]}")))
 
 
-def alternate(plan: Plan, title: str, command: str, loads: dict[str, tuple[Server, Load]], rounds: int) -> Result:
-    """Runs each load once a round, in an order that rotates, so that a drift of the machine affects all servers alike."""
+def alternate(plan: Plan, title: str, command: str, loads: dict[str, tuple[Server, Load]], rounds: int,
+              prepare: typing.Callable[[Server], None] | None = None) -> Result:
+    """Runs each load once a round, in an order that rotates, so that a drift of the machine affects all servers alike.
+    `prepare` runs before each load, and is not measured."""
     found: Rounds = {name: [] for name in loads}
     names = list(loads)
     for number in range(rounds):
         first = number % len(names)
         for name in names[first:] + names[:first]:
             server, load = loads[name]
+            if prepare:
+                prepare(server)
             before_s = server.cpu_s()
             figures = load()
             server.settle()
@@ -217,7 +222,26 @@ def memory(plan: Plan) -> Result:
     return {"keys": keys, "command": arguments, "servers": found}
 
 
-def into_page_cache(folder: str) -> None:
+def tables(server: Server) -> str:
+    return f"{server.dir}/data/{'rocks' if isinstance(server, Torc) else 'db'}"
+
+
+def await_compactions(server: Server) -> None:
+    """Waits until the server is idle and its tables stay as they are. A compaction that waits for the disk uses little CPU."""
+    def sizes() -> dict[str, int]:
+        return {entry.name: entry.stat().st_size for entry in os.scandir(tables(server)) if entry.name.endswith((".sst", ".blob"))}
+
+    def settled() -> bool:
+        before = sizes()
+        return server.settle(window_s=0.5) and sizes() == before
+
+    wait_until(f"the compactions of {server.name}", settled)
+
+
+def into_page_cache(server: Server) -> None:
+    """Belongs before each round: reads can start a compaction, and some systems drop idle pages within seconds."""
+    await_compactions(server)
+    folder = tables(server)
     for name in os.listdir(folder):
         with contextlib.suppress(FileNotFoundError, IsADirectoryError), open(f"{folder}/{name}", "rb") as file:  # compactions delete files
             while file.read(1 << 20):

@@ -47,3 +47,8 @@ def fastest_peer(case: Result) -> str:
 
 def to_fastest_peer(case: Result, name: str = "Torc") -> Ratio:
     return paired(case["rounds"][name], case["rounds"][fastest_peer(case)])
+
+
+def by_cpu_ratio(cases: list[Result]) -> list[Result]:
+    """Sorts cases of two servers. The first server's worst case comes first."""
+    return sorted(cases, key=lambda case: -cpu_ratio(*case["rounds"].values()).middle)

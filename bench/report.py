@@ -7,7 +7,7 @@ import typing
 
 from move import CATCH_UP_S_MAX, CAUGHT_UP_MS
 from parts import Figures, Result
-from ratios import cpu_ratio, cpu_us, fastest_peer, median, paired, to_fastest_peer
+from ratios import by_cpu_ratio, cpu_ratio, cpu_us, fastest_peer, median, paired, to_fastest_peer
 
 MIB = 1 << 20
 README_BEGIN, README_END = "<!-- bench/run writes from here -->", "<!-- to here -->"
@@ -81,13 +81,39 @@ def headline(part: Result) -> Blocks:
             text(f"""**One node** has {part['keys']:,} values of 100 bytes, and the **large sorted set** as many members. Torc has one
                  shard."""),
             text(f"""**Beyond memory**, {part['cold_bytes'] / MIB:,.0f} MiB of values are in Torc with `{part['flags']}`, and in Kvrocks
-                 with `{part['kvrocks_flags']}`. The files are in the operating system's page cache, so these rows measure the
+                 with `{part['kvrocks_flags']}`. Before each round, compactions end and the files are read into
+                 the operating system's page cache. So these rows measure the
                  servers' read paths and not the device. Each value has 400 bytes."""),
             text("""**Three nodes** of Torc have default settings, and the peer is a primary with two replicas. The guarantees differ:
                  Torc acknowledges a write when a majority has it, while the peer replicates asynchronously and can lose
                  acknowledged writes in a failover. `GET` and `SET` go to each key's leader. `MSET` goes to one node, and is a
                  transaction across partitions, except **as one Redis**: with
-                 [`redis-mode standalone`](one-redis.md), a database is one partition. There are 100,000 keys.""")]
+                 [`redis-mode standalone`](one-redis.md), a database is one partition. There are 100,000 keys."""),
+            *like_with_like(part)]
+
+
+def like_with_like(part: Result) -> Blocks:
+    busy = [median(rounds, "generator") for case in part["cases"] if case["command"].startswith("valkey-benchmark")
+            for rounds in case["rounds"].values()]
+    if not busy:
+        return []
+    return [text(f"""**Against WAITAOF**, the peer has `appendfsync always`, and `WAITAOF 1 1 0` is pipelined behind each write. So both
+                 sides reply when two of three copies are synced. A `WAITAOF` that no other write follows can take a second, so compare
+                 CPU times too. **A cluster** is a Valkey Cluster of nine processes: three primaries
+                 with two replicas each. It refuses `MSET` across slots. `valkey-benchmark` sends these rows, and used at most
+                 {max(busy):.0%} of a core.""")]
+
+
+def sweep(part: Result) -> Blocks:
+    if not part["cases"]:
+        return ["It needs Valkey 9.1 or later with its `valkey-benchmark`, which was not installed."]
+    return [text(f"""`valkey-benchmark` sends the requests of `bench/sweep.py` on {part['clients']} connections, at depth {part['depth']}.
+                 All commands of a row count as one request. Strings have 100 bytes, under {part['strings']:,} keys. Other rows on one
+                 node use {part['elements']} keys, and a collection has as many elements unless stated. Torc has one shard. On three nodes,
+                 clients connect to one node, and Valkey has two asynchronous replicas. `--only sweep --cases TEXT` measures single rows."""),
+            *([text(f"{INCOMPLETE}: {'; '.join(part['missing'])}.")] if part["missing"] else []),
+            "![Torc's CPU time relative to Valkey's, sorted by ratio](images/sweep.svg)",
+            *costs({"cases": by_cpu_ratio(part["cases"])})]
 
 
 def costs(part: Result, ratios: Pairs | None = None, baseline: str = "") -> Blocks:
@@ -359,6 +385,15 @@ def cache(part: Result) -> Blocks:
             *costs(part, [("Full", "Below the limit")])]
 
 
+def cache_large(part: Result) -> Blocks:
+    peaks = " and ".join(f"{size / MIB:,.0f}" for size in part["peak_bytes"].values())
+    return [text(f"""Two single nodes with `{part['flags']}` and `allkeys-lru` get new keys with {part['value_bytes']} random digits, at depth
+                 16. One is full at a `MAXSIZE` of {part['limit'] / MIB:,.0f} MiB. The other has had as many writes, and evicts nothing.
+                 A round writes a tenth of that size, and its CPU time includes the compactions that follow.
+                 Largest resident sets: {peaks} MiB."""),
+            *comparison(part, None)]
+
+
 def cache_shards(part: Result) -> Blocks:
     names = "Torc", "Redis"
     rows = [[layout, *(f"{row[name]['hits']:.1%}" for name in names), *(f"{row[name]['keys']:,.0f}" for name in names)]
@@ -437,7 +472,8 @@ def huge_etcd(part: Result) -> Blocks:
 
 
 SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
-    "headline": ("Headline", headline), "shards": ("Several shards", shards), "values": ("Absent keys and large values", values),
+    "headline": ("Headline", headline), "sweep": ("Ordinary commands", sweep),
+    "shards": ("Several shards", shards), "values": ("Absent keys and large values", values),
     "disk-writes": ("Bytes written to disk", disk_writes), "export": ("Export", export),
     "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
     "replication": ("The cost of replication", replication), "transactions": ("Transactions across partitions", transactions),
@@ -450,7 +486,8 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "one-redis": ("Three nodes as one Redis", one_redis),
     "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands), "edits": ("Edits of a long string", edits),
-    "cache": ("A keyspace that evicts", cache), "cache-shards": ("Eviction on uneven shards", cache_shards),
+    "cache": ("A keyspace that evicts", cache), "cache-large": ("A cache of ten times the memory", cache_large),
+    "cache-shards": ("Eviction on uneven shards", cache_shards),
     "cache-disk": ("The disk space of a cache", cache_disk),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
@@ -525,7 +562,7 @@ def method() -> Blocks:
                  two servers; a table shows the median of these ratios, and their range. If the range includes 1, the run shows no
                  clear difference. The column "peer" is the better of Redis and Valkey in that row."""),
             text(""""CPU µs" is the CPU time a request of all nodes and threads, in the order of the columns. Times and their ratios use
-                 the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark`.
+                 the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark` unless stated.
                  A load has 50 clients unless
                  stated, and its depth is the number of requests that each pipelines. A run saves each load's arguments and each
                  server's rounds in `build/bench/results.json`. The headline uses `torc bench`, except that `redis-benchmark` sends
@@ -537,7 +574,7 @@ def method() -> Blocks:
                  rewrites."""),
             "## Repeat a measurement",
             text("""The peers are the newest `redis-server`, `valkey-server` and `kvrocks` on `PATH`, and the first `etcd`. A run that
-                 writes this page requires Redis 8 or later, Valkey, and for their sections Kvrocks and etcd. `make bench` installs
+                 writes this page requires Redis 8 and Valkey 9.1 or later, and for their sections Kvrocks and etcd. `make bench` installs
                  Debian's etcd and its Go client, and conda-forge has the others:"""),
             """    for peer in redis-server valkey-server kvrocks; do
         micromamba create -y -p ~/peers/$peer -c conda-forge $peer
@@ -545,7 +582,7 @@ def method() -> Blocks:
     done
     make bench                                                # the whole page
     make bench ARGS=--resume                                  # the parts that an interrupted run has not finished
-    make bench ARGS="--only headline --update --within 450"   # the headline, in under eight minutes""",
+    make bench ARGS="--only headline --update --within 720"   # the headline, in twelve minutes""",
             text(f"""`--only PART` measures one section, and `--short` takes two short rounds of the main ones. Both leave this page
                  alone, unless `--update` is given. `--round SECONDS` changes the length of most rounds. The parts, in the order of the sections:
                  {', '.join(f'`{name}`' for name in SECTIONS)}. The last three run only when they are named: they put 20 GiB
@@ -583,9 +620,10 @@ def readme(benchmarks: str, earlier: str) -> str:
         return earlier
     rates, *quotes = (block for block in section.split("\n\n") if block.startswith("| "))
     rows = ([load, peer, ratio] for load, peer, _, _, ratio, _ in table_rows(rates)[1:])
+    waits = ", except with `WAITAOF`" if "WAITAOF" in rates else ""
     cores = re.findall(r"Machine:\s(\d+)", top + section)[-1]
     blocks = [table(["Load", "Peer", "Throughput, Torc÷peer (range)"], rows, labels=2),
               text(f"""In [these benchmarks](docs/BENCHMARKS.md), 50 clients and all servers share {cores} cores, and files are in the page
-                   cache. On three nodes the peer above replicates asynchronously; etcd is the peer with Torc's guarantees."""),
+                   cache. On three nodes the peer above replicates asynchronously{waits}; etcd is the peer with Torc's guarantees."""),
               *(block.replace("](#", "](docs/BENCHMARKS.md#") for block in quotes)]
     return "\n\n".join([earlier.partition(README_BEGIN)[0] + README_BEGIN, *blocks, README_END + earlier.partition(README_END)[2]])

@@ -38,6 +38,7 @@ class Programs:
     valkey: str | None = None
     etcd_load: str | None = None
     kvrocks: str | None = None
+    valkey_benchmark: str | None = None  # of version 9.1 or later, and only with `valkey`
 
 
 def output(*command: str, codes: tuple[int, ...] = (0,)) -> str:
@@ -181,14 +182,15 @@ class Server:
                 peak = max(peak, int(re.findall(r"VmHWM:\s*(\d+) kB", file.read())[0]) * 1024)
         return peak
 
-    def settle(self, limit_s: float = SETTLE_S, window_s: float = 0.1) -> None:
-        """Waits for background work to end, so that it does not slow the next server's round."""
+    def settle(self, limit_s: float = SETTLE_S, window_s: float = 0.1) -> bool:
+        """Waits for background work to end, so that it does not slow the next server's round. Returns whether it has ended."""
         deadline = time.monotonic() + limit_s
         while time.monotonic() < deadline:
             before = self.cpu_s()
             time.sleep(window_s)
             if self.cpu_s() - before < IDLE_CORES * window_s * len(self.processes):
-                return
+                return True
+        return False
 
 
 class Torc(Server):
@@ -222,6 +224,32 @@ class RedisWithReplicas(Redis):
 
     def serves(self) -> bool:
         return ask(self.ports[0], "SET ready 1", "WAIT 2 100")[1] == "2"
+
+
+class ValkeyCluster(Server):
+    """Three primaries with two replicas each, so that each key has three copies."""
+
+    def __init__(self, program: str, *flags: str) -> None:
+        super().__init__("Valkey")
+        self.ports, self.buses = free_ports(9), free_ports(9)
+        for port, bus in zip(self.ports, self.buses):
+            os.mkdir(f"{self.dir}/{port}")
+            self.commands.append([program, "--bind", "127.0.0.1", "--port", str(port), "--dir", str(port), "--save", "", "--appendonly", "yes",
+                                  "--cluster-enabled", "yes", "--cluster-port", str(bus), "--repl-diskless-sync-delay", "0", *flags])
+
+    def serves(self) -> bool:
+        return all(ask(port, "PING") for port in self.ports)
+
+    def start(self) -> None:
+        super().start()
+        for node, port in enumerate(self.ports[:3]):
+            ask(port, f"CLUSTER ADDSLOTSRANGE {node * SLOTS // 3} {(node + 1) * SLOTS // 3 - 1}")
+        for node, port in enumerate(self.ports):
+            ask(port, *(f"CLUSTER MEET 127.0.0.1 {other} {bus}" for other, bus in zip(self.ports[:node], self.buses)))
+        for port, primary in zip(self.ports[3:], itertools.cycle(self.ports[:3])):
+            wait_until("a replica's primary", lambda: ask(port, f"CLUSTER REPLICATE {ask(primary, 'CLUSTER MYID')[0]}"))
+        for port, key in zip(self.ports, "bca"):  # a key of each primary
+            wait_until("synced replicas", lambda: ask(port, f"SET {key} 1", "WAIT 2 100")[1] == "2")
 
 
 class Kvrocks(Server):

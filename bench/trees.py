@@ -7,7 +7,7 @@ import time
 import typing
 
 import datatypes
-from parts import NO_REWRITE, Figures, Plan, Result, alternate, bench, fill, running
+from parts import NO_REWRITE, Figures, Plan, Result, alternate, await_compactions, bench, fill, running, tables
 from servers import WAIT_S, Failed, Kvrocks, Server, Torc, ask
 
 NAMES = 1_000_000
@@ -15,7 +15,7 @@ LISTS = 200
 DEPTH, CLIENTS = 16, 50
 VALUE_BYTES = 200
 FILL_PIPELINE = 1000
-TORC_FLAGS = "--maxmemory", "128mb", "--shards", "1"
+TORC_FLAGS = "--maxmemory", "128mb", "--shards", "2"
 KVROCKS_FLAGS = "--rocksdb.block_cache_size", "64", "--rocksdb.write_buffer_size", "32", "--rocksdb.max_write_buffer_number", "2", "--workers", "2"
 
 
@@ -66,10 +66,6 @@ def filled(plan: Plan, kind: str, count: int) -> Result:
     return found
 
 
-def tables(server: Server) -> str:
-    return f"{server.dir}/data/{'rocks' if isinstance(server, Torc) else 'db'}"
-
-
 def from_disk(plan: Plan, server: Server, arguments: str) -> Figures:
     """Runs a load after dropping the server's tables from the page cache."""
     for entry in os.scandir(tables(server)):
@@ -89,14 +85,14 @@ def beyond_memory(plan: Plan) -> Result:
         for server, flush in zip(servers, ("SAVE", "FLUSHMEMTABLE")):
             fill(plan, server, keys, f"--value-bytes {VALUE_BYTES}")
             ask(server.ports[0], flush)
-            server.settle(limit_s=30, window_s=0.5)
+            await_compactions(server)
             bench(plan, server, f"get -P {DEPTH} --for {plan.time('8s')} {common}", may_stall=True)  # reads can start a compaction
-            server.settle(limit_s=30, window_s=0.5)
+            await_compactions(server)
         cases = []
         for title, clients in ("GET, disk", CLIENTS), ("GET, disk, one client", 1):
             arguments = f"get -c {clients} -P {DEPTH} --for 500ms {common}"  # short, since the reads refill the page cache
             cases.append(alternate(plan, title, arguments, {
-                one.name: (one, functools.partial(from_disk, plan, one, arguments)) for one in servers}, plan.rounds()))
+                one.name: (one, functools.partial(from_disk, plan, one, arguments)) for one in servers}, plan.rounds(), await_compactions))
         peaks = {one.name: one.peak_bytes() for one in servers}
     return {"flags": " ".join(TORC_FLAGS), "kvrocks_flags": " ".join(KVROCKS_FLAGS), "elements": count, "value_bytes": VALUE_BYTES,
             "fills": fills, "common": common, "cases": cases, "peak_bytes": peaks}
