@@ -125,9 +125,9 @@ static int add_write(struct mirror *m, struct failure *failure)
                 (int)w->argv[0].len, (const char *)w->argv[0].data);
     struct evictions *e = &m->evictions[m->database];
     e->has_built |= evictions_write_builds(w->argc, w->argv, &m->deleted);
-    if (e->has_built && e->has_exceeded) {        /* this fails, before the write can spoil a key */
-        st = applier_flush(&m->applier, failure); /* so that no write follows the FLUSHDB */
-        return st < 0 ? st : mirror_check_evictions(m, EVICTIONS_DURING, failure);
+    if (e->has_built && e->has_exceeded) {
+        m->next_check_ms = 0; /* the check fails, before the write can spoil a key */
+        return mirror_flush(m, failure);
     }
     applier_add(&m->applier, target_of(m, m->database), w->argc, w->argv);
     m->writes++;
