@@ -4,12 +4,12 @@
 #include <stdio.h>
 
 /* The modules that scan INFO are included, with their I/O replaced. */
-#define client_call        fake_call
-#define client_call_words  fake_call_words
-#define connection_queue   fake_queue
-#define connection_receive fake_receive
-#define quote_fprintf      fake_fprintf
-#define redis_source_use   fake_use
+#define client_call       fake_call
+#define client_call_words fake_call_words
+#define scan_queue        fake_queue
+#define scan_next         fake_receive
+#define quote_fprintf     fake_fprintf
+#define redis_source_use  fake_use
 #include "transfer/follow/forecast.c"
 #include "transfer/follow/move.c"
 #include "transfer/scan_collections.c"
@@ -27,7 +27,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct slice answer; /* to every command */
 
-int fake_receive(struct connection *c, struct failure *f, struct resp_reply *ret_reply)
+int fake_receive(const struct scan_from *from, struct failure *f, struct resp_reply *ret_reply)
 {
     *ret_reply = (struct resp_reply){
         .type = RESP_REPLY_STRING, .data = mem_zalloc(answer.len + 1), .len = answer.len};
@@ -53,7 +53,7 @@ int fake_use(struct redis_source *s, size_t i, const char *database, struct fail
     return 0;
 }
 
-void fake_queue(struct connection *c, size_t argc, const struct slice *argv)
+void fake_queue(const struct scan_from *from, size_t argc, const struct slice *argv)
 {
 }
 

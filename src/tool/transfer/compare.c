@@ -15,8 +15,9 @@
 #include "transfer/follow/held.h"
 #include "types/hyperloglog.h"
 
-#define SHOWN_MAX        100
-#define FIELD_TTL_MS_MIN 5000 /* a field with less could expire between the two reads */
+#define SHOWN_MAX         100
+#define FIELD_TTL_MS_MIN  5000 /* a field with less could expire between the two reads */
+#define PENDING_BYTES_MAX ((size_t)64 << 20) /* of a page; further ones must be in Torc */
 
 /* The parts of a value that have a digest each. The first one that differs is named. */
 enum aspect {
@@ -50,21 +51,30 @@ struct digest {
     enum head_type type;
     uint64_t sums[ASPECTS];
     int64_t expires_at_ms; /* 0: never */
+    uint64_t left_out;     /* excuse_pending() */
+};
+
+struct pending {
+    struct digest *stream;
+    struct stream_id id;
+    uint64_t hash;
 };
 
 struct page {
     const struct resp_reply *keys; /* sorted */
     struct digest *digests;
     int64_t began_ms;
+    struct buffer *pending; /* struct pending; NULL: they are not collected */
 };
 
 struct comparison {
-    const struct args *args;
-    struct scan_from source, target;
-    char key_title[CLIENT_KEYSPACE_BYTES_MAX + 16]; /* names the current database */
-    bool has_exact_times; /* Redis 6 tells and replicates only relative ones */
-    bool lacks_counters;  /* of streams. They came with Redis 7.0, as PEXPIRETIME did */
-    uint64_t keys, different, held;
+    const struct args *args; /* NULL for compare_count_changed() */
+    struct masters *source;
+    struct scan_from target;
+    const char *database;
+    char key_title[CLIENT_KEYSPACE_BYTES_MAX + 16]; /* names it */
+    enum scan_times times; /* Redis 6 lacks them, and also the counters of streams */
+    uint64_t keys, different, held, excused;
     struct progress progress;
 };
 
@@ -117,7 +127,13 @@ static void digest_row(const struct page *page, struct digest *d, enum part_kind
     } else if (kind == PART_GROUPS) {
         d->sums[GROUPS] += digest_words(kind, &row, 2);
     } else if (kind == PART_PENDING) {
-        d->sums[PENDING] += digest_words(kind, &row, 3);
+        struct slice words = row;
+        struct pending pending = {.stream = d, .hash = digest_words(kind, &words, 3)};
+        d->sums[PENDING] += pending.hash;
+        part_take_word(&row); /* the group */
+        if (page->pending != NULL && page->pending->len < PENDING_BYTES_MAX &&
+            stream_id_parse(part_take_word(&row), 0, &pending.id))
+            buffer_append(page->pending, &pending, sizeof(pending));
     } else if (kind != PART_CONSUMERS) {
         d->sums[kind == PART_ENTRIES ? ENTRIES : ELEMENTS] += mix(kind, row);
     }
@@ -182,10 +198,11 @@ static const char *difference(const struct comparison *c, const struct digest *s
     if (source->type != target->type)
         return "has another type";
     for (enum aspect i = 0; i < ASPECTS; i++)
-        if (source->sums[i] != target->sums[i] && !(i == COUNTERS && c->lacks_counters))
+        if (source->sums[i] != target->sums[i] &&
+            !(i == COUNTERS && c->times == SCAN_TIMES_LACKING))
             return differences[i];
     int64_t a = held_true_time(source->expires_at_ms), b = held_true_time(target->expires_at_ms);
-    return (c->has_exact_times ? a != b : !a != !b) ? "has another expiry time" : NULL;
+    return (c->times == SCAN_TIMES_TOLD ? a != b : !a != !b) ? "has another expiry time" : NULL;
 }
 
 static void tell(struct comparison *c, const char *what, struct slice name, const char *why)
@@ -199,69 +216,151 @@ static void tell(struct comparison *c, const char *what, struct slice name, cons
         fprintf(stderr, "%s... further differences are only counted.\n", erase);
 }
 
-static int compare_keys(void *ctx, struct resp_reply *keys, struct failure *failure)
+/* An import can't create a pending entry whose stream entry is gone. For streams whose pending
+ * entries differ, this takes such ones out of the source's digest. */
+static int excuse_pending(const struct scan_from *from, const struct page *source,
+                          const struct page *target, struct failure *failure)
+{
+    struct pending *list = (void *)source->pending->data;
+    size_t count = 0;
+    int st = 0;
+    for (size_t i = 0; i < source->pending->len / sizeof(*list); i++)
+        if (list[i].stream->sums[PENDING] !=
+            target->digests[list[i].stream - source->digests].sums[PENDING])
+            list[count++] = list[i];
+    for (size_t i = 0, sent = 0; st == 0 && i < count; i++) {
+        REPLY_AUTO struct resp_reply entries = {0};
+        for (; sent < count && sent < i + PART_ROWS_MAX; sent++) {
+            char text[STREAM_ID_TEXT_MAX];
+            struct slice id = stream_id_format(text, list[sent].id);
+            const struct resp_reply *key =
+                &source->keys->items[list[sent].stream - source->digests];
+            scan_queue(from, 4,
+                       (struct slice[]){slice_str("XRANGE"), resp_reply_text(key), id, id});
+        }
+        st = scan_next(from, failure, &entries);
+        if (entries.type == RESP_REPLY_ARRAY && entries.count == 0) {
+            list[i].stream->sums[PENDING] -= list[i].hash;
+            list[i].stream->left_out++;
+        }
+    }
+    return st;
+}
+
+static void judge(struct comparison *c, struct slice key, const struct digest *source,
+                  const struct digest *target)
+{
+    struct sink_mark mark;
+    const char *why = difference(c, source, target);
+    c->keys++;
+    c->held += held_is(target->expires_at_ms) + target->held_fields;
+    if (c->args == NULL) {
+        c->different += why != NULL && !is_gone(source);
+    } else if (why != NULL) {
+        tell(c, c->key_title, key, why);
+    } else if (source->left_out > 0 && c->excused++ < SHOWN_MAX) {
+        sink_mark_key(&mark, key);
+        fprintf(stderr,
+                "%s%s %s: left out, because the stream no longer has the entry: %" PRIu64
+                " pending\n",
+                c->progress.drawn_ms ? "\r\x1b[K" : "", c->key_title, mark.key, source->left_out);
+    }
+}
+
+static int compare_at(void *ctx, struct masters_batch *batch, struct failure *failure)
 {
     struct comparison *c = ctx;
-    if (keys->count == 0)
-        return 0;
+    struct resp_reply *keys = &batch->keys;
+    BUFFER_AUTO struct buffer pending = {0};
     MEM_AUTO struct digest *digests = mem_zalloc(2 * keys->count * sizeof(*digests));
-    struct page source = {keys, digests, (int64_t)wall_ms()};
-    struct page target = {keys, digests + keys->count, source.began_ms};
+    struct page source = {keys, digests, (int64_t)wall_ms(), &pending};
+    struct page target = {keys, digests + keys->count, source.began_ms, NULL};
+    int st = 0;
+    batch->from.skipped = c->target.skipped = on_skipped;
     qsort(keys->items, keys->count, sizeof(*keys->items), order_keys);
-    int st = scan_keys(&c->source, keys, on_entry, &source, failure);
+    if (c->times == SCAN_TIMES_UNASKED)
+        st = scan_ask_times(&batch->from, resp_reply_text(keys->items), failure, &c->times);
+    if (st == 0)
+        st = scan_keys(&batch->from, keys, on_entry, &source, failure);
     if (st == 0)
         st = scan_keys(&c->target, keys, on_entry, &target, failure);
-    for (size_t i = 0; st == 0 && i < keys->count; i++) {
-        const char *why = difference(c, &source.digests[i], &target.digests[i]);
-        c->held += held_is(target.digests[i].expires_at_ms) + target.digests[i].held_fields;
-        if (why != NULL)
-            tell(c, c->key_title, resp_reply_text(&keys->items[i]), why);
-    }
-    c->keys += keys->count;
+    if (st == 0)
+        st = excuse_pending(&batch->from, &source, &target, failure);
+    for (size_t i = 0; st == 0 && i < keys->count; i++)
+        judge(c, resp_reply_text(&keys->items[i]), &source.digests[i], &target.digests[i]);
     progress_update(&c->progress, c->keys, 0, c->keys);
     return st;
 }
 
-/* Of a page of Torc's keys, compares those that the source lacks. */
+/* Of some of Torc's keys, compares those that the source lacks. */
+static int compare_extra_at(void *ctx, struct masters_batch *batch, struct failure *failure)
+{
+    int st = masters_keep_missing(batch, failure);
+    return st < 0 || batch->keys.count == 0 ? st : compare_at(ctx, batch, failure);
+}
+
 static int compare_extra_keys(void *ctx, struct resp_reply *keys, struct failure *failure)
 {
     struct comparison *c = ctx;
-    MEM_AUTO struct resp_reply *items = mem_alloc(keys->count * sizeof(*items));
-    struct resp_reply extra = {.items = items};
-    for (size_t i = 0; i < keys->count; i++)
-        connection_queue(c->source.client->connection, 2,
-                         (struct slice[]){slice_str("EXISTS"), resp_reply_text(&keys->items[i])});
-    for (size_t i = 0; i < keys->count; i++) {
-        struct resp_reply exists;
-        int st = scan_receive(&c->source, "EXISTS", RESP_REPLY_INTEGER, failure, &exists);
-        if (st < 0)
-            return st;
-        if (exists.integer == 0)
-            items[extra.count++] = keys->items[i];
-    }
-    return compare_keys(c, &extra, failure);
+    return masters_read(c->source, c->database, keys, compare_extra_at, c, failure);
+}
+
+int compare_count_changed(struct masters *source, const char *database, struct client *target,
+                          struct resp_reply *keys, uint64_t *count, struct failure *failure)
+{
+    struct comparison c = {.target = {.client = target, .name = "Torc", .advice = client_advice}};
+    int st = masters_read(source, database, keys, compare_at, &c, failure);
+    *count += c.different;
+    return st;
 }
 
 /* --- databases --- */
 
-static int compare_database(struct comparison *c, struct redis_source *source, const char *name,
-                            struct failure *failure)
+static int compare_node(struct comparison *c, size_t node, struct failure *failure)
+{
+    struct masters_cursor cursor = {"0"};
+    int st;
+    do {
+        REPLY_AUTO struct resp_reply page = {0};
+        st = masters_scan(c->source, node, c->database, c->args->match, &cursor, failure, &page);
+        if (st == 0)
+            st = masters_read(c->source, c->database, &page.items[1], compare_at, c, failure);
+    } while (st == 0 && strcmp(cursor.text, "0") != 0);
+    return st;
+}
+
+static int compare_database(struct comparison *c, const char *name, struct failure *failure)
 {
     bool created;
+    c->database = name;
     snprintf(c->key_title, sizeof(c->key_title), "database %s: key", name);
-    int st = redis_source_use(source, 0, name, failure);
-    if (st == 0 && c->args->all)
-        st = keyspaces_use(c->target.client, name, false, failure, &created);
-    if (st == 0)
-        st = scan_names(&c->source, c->args->match, compare_keys, c, failure);
+    int st = c->args->all ? keyspaces_use(c->target.client, name, false, failure, &created) : 0;
+    for (size_t i = 0; st == 0 && i < c->source->count; i++)
+        st = c->source->map.serves[i] ? compare_node(c, i, failure) : 0;
     return st < 0 ? st : scan_names(&c->target, c->args->match, compare_extra_keys, c, failure);
 }
 
-/* The source's databases, and those of 0 to 15 that hold keys in Torc. */
-static int compare_all(struct comparison *c, struct redis_source *source, struct failure *failure)
+static int list_databases(struct masters *source, struct keyspaces *list, struct failure *failure)
 {
-    struct keyspaces own = {0}, *list = &source->databases;
-    int st = redis_source_list(source, true, failure);
+    int st = 0;
+    for (size_t i = 0; st == 0 && i < source->count; i++) {
+        struct redis_source *node = source->nodes[i];
+        if (!source->map.serves[i])
+            continue;
+        st = masters_use(source, i, NULL, failure);
+        if (st == 0)
+            st = redis_source_list(node, true, failure);
+        for (size_t k = 0; k < node->databases.count; k++)
+            keyspaces_add(list, node->databases.rows[k].name, 0);
+    }
+    return st;
+}
+
+/* The source's databases, and those of 0 to 15 that hold keys in Torc. */
+static int compare_all(struct comparison *c, struct keyspaces *list, struct failure *failure)
+{
+    struct keyspaces own = {0};
+    int st = list_databases(c->source, list, failure);
     if (st == 0)
         st = keyspaces_list(c->target.client, true, failure, &own);
     for (size_t i = 0; i < own.count; i++)
@@ -269,29 +368,29 @@ static int compare_all(struct comparison *c, struct redis_source *source, struct
             keyspaces_add(list, own.rows[i].name, 0);
     keyspaces_free(&own);
     for (size_t i = 0; st == 0 && i < list->count; i++)
-        st = compare_database(c, source, list->rows[i].name, failure);
+        st = compare_database(c, list->rows[i].name, failure);
     return st;
 }
 
-static int compare_one(struct comparison *c, struct redis_source *source, struct failure *failure)
+static int compare_one(struct comparison *c, struct keyspaces *list, struct failure *failure)
 {
     char name[NUMBER_TEXT_MAX];
     struct failure ignored; /* the comparison is complete without the list */
-    snprintf(name, sizeof(name), "%d", source->url.keyspace);
-    redis_source_list(source, true, &ignored);
-    for (size_t i = 0; i < source->databases.count; i++)
-        if (strcmp(source->databases.rows[i].name, name) != 0)
+    snprintf(name, sizeof(name), "%d", c->source->seed->url.keyspace);
+    list_databases(c->source, list, &ignored);
+    for (size_t i = 0; i < list->count; i++)
+        if (strcmp(list->rows[i].name, name) != 0)
             fprintf(stderr, "torc: database %s is not compared; --all takes every one.\n",
-                    source->databases.rows[i].name);
-    return compare_database(c, source, name, failure);
+                    list->rows[i].name);
+    return compare_database(c, name, failure);
 }
 
 /* Torc may have more libraries, such as those of another source. */
-static int compare_libraries(struct comparison *c, struct failure *failure)
+static int compare_libraries(struct comparison *c, size_t node, struct failure *failure)
 {
     REPLY_AUTO struct resp_reply source = {0}, target = {0};
     const char *list[] = {"FUNCTION", "LIST", "WITHCODE"};
-    int st = client_call_words(c->source.client, failure, &source, ARRAY_SIZE(list), list);
+    int st = masters_call(c->source, node, ARRAY_SIZE(list), list, failure, &source);
     if (source.type == RESP_REPLY_ERROR && !client_error_is(&source, "ERR unknown"))
         quote_fprintf(stderr, "torc: the source's libraries are not compared: %s\n",
                       (const char *)source.data);
@@ -327,34 +426,36 @@ static void print_summary(const struct comparison *c)
                c->held > 0 ? "; TTLs are held, so keys don't expire yet" : "");
 }
 
-int compare_run(const struct args *args, struct redis_source *source, struct client *target,
+int compare_run(const struct args *args, struct masters *source, struct client *target,
                 struct failure *failure, bool *ret_equal)
 {
-    REPLY_AUTO struct resp_reply probe = {0};
+    struct keyspaces databases = {0};
     struct comparison c = {
         .args = args,
-        .source = redis_source_scan(source),
+        .source = source,
         .target = {.client = target, .name = "Torc", .advice = client_advice},
     };
-    c.source.skipped = c.target.skipped = on_skipped;
-    client_disconnect(target); /* both may have been idle for long */
-    client_disconnect(&source->client);
+    client_disconnect(target); /* it may have been idle for long */
     int st = client_connect(target, failure);
     if (st == 0)
-        st = redis_source_use(source, 0, "0", failure);
-    if (st == 0)
-        st = client_call_words(&source->client, failure, &probe, 2,
-                               (const char *[]){"PEXPIRETIME", "torc:none"});
-    c.has_exact_times = probe.type == RESP_REPLY_INTEGER;
-    c.lacks_counters = client_error_is(&probe, "ERR unknown");
+        st = masters_refresh(source, failure);
+    memset(source->is_stale, false, sizeof(source->is_stale));
     progress_start(&c.progress, 0);
     if (st == 0)
-        st = (args->all ? compare_all : compare_one)(&c, source, failure);
-    if (st == 0 && args->match == NULL)
-        st = compare_libraries(&c, failure);
+        st = (args->all ? compare_all : compare_one)(&c, &databases, failure);
+    keyspaces_free(&databases);
+    uint64_t of_keys = c.different; /* a library that all masters have is named once */
+    for (size_t i = 0; st == 0 && c.different == of_keys && i < source->count; i++)
+        st = args->match == NULL && source->map.serves[i] ? compare_libraries(&c, i, failure) : 0;
     progress_end(&c.progress);
+    if (st == 0)
+        st = masters_refresh(source, failure);
     if (st < 0)
         return st;
+    if (masters_has_stale(source))
+        return failure_set(failure, ST_INVALID,
+                           "the cluster of Redis moved slots during the comparison, so keys may "
+                           "have been missed: run --verify again when that is done.");
     print_summary(&c);
     *ret_equal = c.different == 0;
     return 0;

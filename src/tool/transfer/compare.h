@@ -5,12 +5,17 @@
  *
  * Types, values and expiry times count, held ones (follow/held.h) as their true time. What Redis
  * does not replicate exactly is ignored: a HyperLogLog's encoding, a group's entries-read,
- * consumers without pending entries, and the times and counts of deliveries. */
+ * consumers without pending entries, and the times and counts of deliveries. Torc may lack the
+ * pending entries that an import leaves out. */
 #pragma once
 
 #include "client/args.h"
-#include "transfer/redis_source.h"
+#include "transfer/masters.h"
 
-/* Prints the differences and a summary. The source has one node. */
-int compare_run(const struct args *args, struct redis_source *source, struct client *target,
+/* Prints the differences and a summary. */
+int compare_run(const struct args *args, struct masters *source, struct client *target,
                 struct failure *failure, bool *ret_equal);
+/* Compares some keys with the target's current keyspace, and prints nothing. Adds to *count those
+ * that the source has, and that differ. Reorders `keys`. */
+int compare_count_changed(struct masters *source, const char *database, struct client *target,
+                          struct resp_reply *keys, uint64_t *count, struct failure *failure);

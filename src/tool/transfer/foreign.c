@@ -29,6 +29,13 @@ static bool is_bzip2(struct slice text)
     return starts(text, "BZh", 3) && text.len >= 10 && memcmp(text.data + 4, "1AY&SY", 6) == 0;
 }
 
+/* An etcd snapshot is a file of bbolt, whose magic follows the header of page 0. */
+static bool is_bbolt(struct slice text)
+{
+    return text.len >= 20 && starts(text, "\0\0\0\0", 4) &&
+           memcmp(text.data + 16, "\xed\xda\x0c\xed", 4) == 0;
+}
+
 /* Since Redis 7 an AOF is several files in a folder, which have to be loaded together. */
 static bool is_part_of_log(const char *path)
 {
@@ -43,7 +50,7 @@ static int refuse_folder(const char *folder, size_t len, struct failure *failure
                        "load a copy of them:\n"
                        "  mkdir copy && cp -r '%.*s' copy/appendonlydir\n"
                        "  redis-server --port 6380 --dir copy --save '' --appendonly yes\n"
-                       "and take the keys from there: torc import redis://127.0.0.1:6380/0",
+                       "and take the keys from there: torc import redis://127.0.0.1:6380/0 --all",
                        len > SHOWN_BYTES ? SHOWN_BYTES : (int)len, folder);
 }
 
@@ -59,7 +66,7 @@ static int refuse_log(const char *path, struct failure *failure)
         "%.*s is a log (AOF) of Redis. Let a Redis load a copy of it:\n"
         "  mkdir copy && cp '%.*s' copy/\n"
         "  redis-server --port 6380 --dir copy --save '' --appendonly yes --appendfilename '%.*s'\n"
-        "and take the keys from there: torc import redis://127.0.0.1:6380/0",
+        "and take the keys from there: torc import redis://127.0.0.1:6380/0 --all",
         SHOWN_BYTES, name, SHOWN_BYTES, path, SHOWN_BYTES, name);
 }
 
@@ -111,6 +118,9 @@ int foreign_check(struct slice beginning, const char *path, struct failure *fail
     const char *what = is_bzip2(beginning) ? "compressed: unpack it with bunzip2" : NULL;
     for (size_t i = 0; i < ARRAY_SIZE(kinds) && what == NULL; i++)
         what = starts(beginning, kinds[i].magic, kinds[i].len) ? kinds[i].what : NULL;
+    if (is_bbolt(beginning))
+        what = "a snapshot of etcd, or another file of bbolt. Copy the keys from a running etcd: "
+               "see \"Move data from etcd\" in docs/develop/etcd.md";
     if (what == NULL && ends_with(path, ".rdb"))
         what = "no snapshot (RDB), or its first bytes are damaged";
     return what == NULL ? 0

@@ -8,7 +8,7 @@
 #include "client/failure.h"
 
 /* Returns 0, or ST_UNSUPPORTED with the file's type and advice on importing its data. `beginning`
- * holds the first line, or 16 bytes. `path` is "-" for stdin. */
+ * holds the first line, or 20 bytes. `path` is "-" for stdin. */
 int foreign_check(struct slice beginning, const char *path, struct failure *failure);
 
 /* Whether the file is a self-contained RDB snapshot, not part of an AOF. */

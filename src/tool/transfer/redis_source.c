@@ -125,8 +125,7 @@ static int ask_slots(struct redis_source *s, struct failure *failure, struct res
                ret_reply);
 }
 
-/* A checksum of the slot map. It ignores the order of the ranges, which differs between nodes. */
-static uint64_t layout_of(const struct resp_reply *slots)
+uint64_t redis_source_layout(const struct resp_reply *slots)
 {
     uint64_t sum = 0;
     for (size_t i = 0; i < slots->count; i++) {
@@ -148,7 +147,8 @@ static int learn_nodes(struct redis_source *s, struct failure *failure)
     struct failure ignored; /* without its id, the node's advertised address is used */
     ask(s, "", 2, (const char *[]){"CLUSTER", "MYID"}, &ignored, &own);
     s->slots_missing = REDIS_SOURCE_SLOTS;
-    s->layout = layout_of(&reply);
+    s->layout = redis_source_layout(&reply);
+    snprintf(s->own_id, sizeof(s->own_id), "%s", own.data != NULL ? (const char *)own.data : "");
     bool good = true;
     for (size_t i = 0; good && i < reply.count; i++)
         good = add_master(s, &reply.items[i], resp_reply_text(&own));
@@ -174,7 +174,8 @@ int redis_source_check_slots(struct redis_source *s, struct failure *failure)
         client_call_words(&s->client, failure, &nodes, 2, (const char *[]){"CLUSTER", "NODES"});
     if (st == 0)
         st = ask_slots(s, failure, &slots);
-    s->slots_moved |= st == 0 && (has_line(&nodes, "->-") || layout_of(&slots) != s->layout);
+    s->slots_moved |=
+        st == 0 && (has_line(&nodes, "->-") || redis_source_layout(&slots) != s->layout);
     resp_reply_free(&nodes);
     resp_reply_free(&slots);
     return st;
@@ -236,6 +237,17 @@ int redis_source_open(const struct address_url *url, const struct args *args, ui
     }
     *ret_source = s;
     return st;
+}
+
+struct redis_source *redis_source_at(const struct redis_source *source, const struct address *node)
+{
+    struct redis_source *s = mem_zalloc(sizeof(*s));
+    s->url = source->url;
+    s->client = source->client;
+    s->client.connection = NULL;
+    s->has_stale_counts = source->has_stale_counts;
+    s->nodes[s->node_count++] = s->url.address = *node;
+    return s;
 }
 
 void redis_source_close(struct redis_source *s)

@@ -21,6 +21,7 @@ struct redis_source {
     bool has_stale_counts;                        /* Kvrocks counts its keys only on request */
     struct address nodes[REDIS_SOURCE_NODES_MAX]; /* the masters, or the standalone server */
     size_t node_count;
+    char own_id[48];            /* in its cluster, of the node that `url` names; or "" */
     unsigned slots_missing;     /* slots that no master owns */
     uint64_t layout;            /* a checksum of the slots and their masters, at the start */
     bool slots_moved;           /* set by redis_source_check_slots() */
@@ -30,6 +31,8 @@ struct redis_source {
 /* Discovers the nodes, and connects to the first. *ret_source is NULL on failure. */
 int redis_source_open(const struct address_url *url, const struct args *args, uint64_t timeout_ms,
                       struct failure *failure, struct redis_source **ret_source);
+/* A source of one node, with the login of `source`. redis_source_use() connects it. */
+struct redis_source *redis_source_at(const struct redis_source *source, const struct address *node);
 void redis_source_close(struct redis_source *source); /* NULL is allowed */
 
 /* Connects to node i and uses a database there. */
@@ -38,6 +41,9 @@ int redis_source_use(struct redis_source *source, size_t i, const char *database
 /* To be called when a node has been read. A key that moves to a node that was read earlier is
  * missed without any error, so this notes whether slots have moved or are moving. */
 int redis_source_check_slots(struct redis_source *source, struct failure *failure);
+/* A checksum of a reply to CLUSTER SLOTS. It ignores the order of the ranges, which differs between
+ * nodes. */
+uint64_t redis_source_layout(const struct resp_reply *slots);
 /* Lists the databases of all nodes, like keyspaces_list(). Returns ST_UNSUPPORTED if a Redis
  * refuses the commands needed for that. A database whose keys the source has not counted has 0. */
 int redis_source_list(struct redis_source *source, bool count, struct failure *failure);

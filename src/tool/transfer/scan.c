@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/mem.h"
 #include "client/interrupt.h"
 #include "client/now.h"
@@ -22,7 +23,7 @@ struct key_info {
     bool is_string, has_siblings;
     enum head_type type;  /* of a collection that is wanted; else 0 */
     int64_t bytes;        /* of the value */
-    int64_t expiry;       /* as the server answered: -1 none, -2 gone */
+    int64_t expiry;       /* since 1970; -1 none, -2 gone */
     uint64_t reread_rows; /* as in struct scan_key */
 };
 
@@ -40,7 +41,7 @@ struct scan {
     void *ctx;
     struct scan_counts *counts;
     struct failure *failure;
-    bool absolute; /* the server knows PEXPIRETIME */
+    enum scan_times times;
     bool with_values, ended;
     struct slot_progress *slots; /* NULL, or SLOT_COUNT */
     struct scan_collections collections;
@@ -65,11 +66,22 @@ static void count_left(struct scan *s, struct slice key, struct slice type)
         s->from->skipped(s->ctx, key, counts->left[i].type);
 }
 
+static int status_of(const struct resp_reply *error)
+{
+    static const char *const passing[] = {"CLUSTERDOWN", "TRYAGAIN", "LOADING", "BUSY",
+                                          "MASTERDOWN"};
+    for (size_t i = 0; i < ARRAY_SIZE(passing); i++)
+        if (client_error_is(error, passing[i]))
+            return ST_CLOSED;
+    return client_error_is(error, "MOVED") || client_error_is(error, "ASK") ? SCAN_MOVED
+                                                                            : ST_DENIED;
+}
+
 int scan_unexpected(const struct scan_from *from, const char *command,
                     const struct resp_reply *reply, struct failure *failure)
 {
     if (reply->type == RESP_REPLY_ERROR)
-        return failure_set(failure, ST_DENIED, "%s refuses %s: %.*s%s", from->name, command,
+        return failure_set(failure, status_of(reply), "%s refuses %s: %.*s%s", from->name, command,
                            (int)reply->len, reply->data, from->advice(reply));
     return failure_set(failure, ST_PROTOCOL, "%s answers %s in a way it should not.", from->name,
                        command);
@@ -80,10 +92,26 @@ static int unexpected(struct scan *s, const char *command, const struct resp_rep
     return scan_unexpected(s->from, command, reply, s->failure);
 }
 
+void scan_queue(const struct scan_from *from, size_t argc, const struct slice *argv)
+{
+    if (from->is_asking)
+        connection_queue(from->client->connection, 1, (struct slice[]){slice_str("ASKING")});
+    connection_queue(from->client->connection, argc, argv);
+}
+
+int scan_next(const struct scan_from *from, struct failure *failure, struct resp_reply *ret_reply)
+{
+    REPLY_AUTO struct resp_reply asked = {0};
+    int st = from->is_asking ? connection_receive(from->client->connection, failure, &asked) : 0;
+    if (asked.type == RESP_REPLY_ERROR)
+        return scan_unexpected(from, "ASKING", &asked, failure);
+    return st < 0 ? st : connection_receive(from->client->connection, failure, ret_reply);
+}
+
 int scan_receive(const struct scan_from *from, const char *command, enum resp_reply_type type,
                  struct failure *failure, struct resp_reply *ret_reply)
 {
-    int st = connection_receive(from->client->connection, failure, ret_reply);
+    int st = scan_next(from, failure, ret_reply);
     if (st == 0 && ret_reply->type != type) {
         st = scan_unexpected(from, command, ret_reply, failure);
         resp_reply_free(ret_reply);
@@ -93,7 +121,7 @@ int scan_receive(const struct scan_from *from, const char *command, enum resp_re
 
 static void ask(struct scan *s, const char *command, struct slice key)
 {
-    connection_queue(s->source->connection, 2, (struct slice[]){slice_str(command), key});
+    scan_queue(s->from, 2, (struct slice[]){slice_str(command), key});
 }
 
 /* Kvrocks has types of its own. GET reads its bitmaps, but these have no form that Redis knows. */
@@ -133,7 +161,7 @@ static int receive_info(struct scan *s, struct slice key, struct key_info *ret_i
     resp_reply_free(&reply);
 
     if (st == 0)
-        st = connection_receive(s->source->connection, s->failure, &reply);
+        st = scan_next(s->from, s->failure, &reply);
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_INTEGER && reply.integer > 0) /* other types: an error */
@@ -147,17 +175,18 @@ static int receive_info(struct scan *s, struct slice key, struct key_info *ret_i
     if (st < 0)
         return st;
     info.expiry = reply.integer;
+    if (s->times != SCAN_TIMES_TOLD && info.expiry >= 0) /* now, since the visitor may be slow */
+        info.expiry += (int64_t)wall_ms();
     *ret_info = info;
     return 0;
 }
 
-static struct entry_view entry_of(const struct scan *s, struct slice key, int64_t expiry)
+static struct entry_view entry_of(struct slice key, int64_t expiry)
 {
     struct entry_view item = {.key = key};
     if (expiry >= 0) {
-        int64_t now = (int64_t)wall_ms();
-        item.expires_at_ms = s->absolute ? expiry : now + expiry;
-        item.ttl_ms = s->absolute ? expiry - now : expiry;
+        item.expires_at_ms = expiry;
+        item.ttl_ms = expiry - (int64_t)wall_ms();
         item.ttl_ms = item.ttl_ms < 1 ? 1 : item.ttl_ms; /* about to expire, not lasting */
     }
     return item;
@@ -166,7 +195,7 @@ static struct entry_view entry_of(const struct scan *s, struct slice key, int64_
 static int deliver(struct scan *s, struct slice key, struct slice value, int64_t expiry,
                    bool is_sibling)
 {
-    struct entry_view item = entry_of(s, key, expiry);
+    struct entry_view item = entry_of(key, expiry);
     item.value = value;
     item.is_sibling = is_sibling;
     s->counts->strings++;
@@ -184,8 +213,6 @@ static int deliver_siblings(struct scan *s, struct slice key, const struct resp_
     s->counts->vanished += values->count == 0;
     for (size_t i = 0; st == 0 && i < values->count; i++) {
         int64_t expiry = expiries->items[i].integer;
-        if (expiry > 0 && !s->absolute) /* the user may not run PEXPIRETIME */
-            expiry = expiry > (int64_t)wall_ms() ? expiry - (int64_t)wall_ms() : 0;
         st = deliver(s, key, resp_reply_text(&values->items[i]), expiry, i > 0);
     }
     return st;
@@ -198,7 +225,7 @@ static int fetch_collections(struct scan *s, const struct resp_reply *keys, stru
     for (size_t i = 0; i < keys->count; i++)
         if (info[i].type != 0)
             wanted[count++] = (struct scan_key){
-                info[i].type, entry_of(s, resp_reply_text(&keys->items[i]), info[i].expiry), 0};
+                info[i].type, entry_of(resp_reply_text(&keys->items[i]), info[i].expiry), 0};
     int st = scan_collections_read(&s->collections, wanted, count);
     for (size_t i = 0, at = 0; i < keys->count; i++)
         if (info[i].type != 0)
@@ -219,7 +246,7 @@ static int fetch_values(struct scan *s, const struct resp_reply *keys, struct ke
         if (!info[i].is_string)
             continue;
         struct resp_reply reply;
-        st = connection_receive(s->source->connection, s->failure, &reply);
+        st = scan_next(s->from, s->failure, &reply);
         if (st < 0)
             return st;
         if (info[i].has_siblings)
@@ -246,15 +273,19 @@ static int take_keys(struct scan *s, const struct resp_reply *keys)
         if (keys->items[i].type != RESP_REPLY_STRING)
             return unexpected(s, "SCAN", keys);
     }
+    int st = 0;
+    if (s->times == SCAN_TIMES_UNASKED && keys->count > 0)
+        st = scan_ask_times(s->from, resp_reply_text(&keys->items[0]), s->failure, &s->times);
+    if (st < 0)
+        return st;
     MEM_AUTO struct key_info *info = mem_zalloc(keys->count * sizeof(info[0]));
     s->counts->keys += s->collections.rereads == 0 ? keys->count : 0;
     for (size_t i = 0; i < keys->count; i++) {
         struct slice key = resp_reply_text(&keys->items[i]);
         ask(s, "TYPE", key);
         ask(s, "STRLEN", key);
-        ask(s, s->absolute ? "PEXPIRETIME" : "PTTL", key);
+        ask(s, s->times == SCAN_TIMES_TOLD ? "PEXPIRETIME" : "PTTL", key);
     }
-    int st = 0;
     for (size_t i = 0; st == 0 && i < keys->count; i++)
         st = receive_info(s, resp_reply_text(&keys->items[i]), &info[i]);
     for (size_t from = 0, to; st == 0 && from < keys->count; from = to) {
@@ -278,16 +309,21 @@ static int take_keys(struct scan *s, const struct resp_reply *keys)
     return st;
 }
 
-/* PEXPIRETIME came with Redis 7.0; an older server tells only what is left. */
-static int learn_expiry(struct scan *s)
+/* PEXPIRETIME came with Redis 7.0. A server checks the arity first, then the rights, and then the
+ * slot. So only a real key shows the rights, and a redirection is no refusal. */
+int scan_ask_times(const struct scan_from *from, struct slice key, struct failure *failure,
+                   enum scan_times *ret_times)
 {
-    struct resp_reply reply;
-    int st = client_call_words(s->source, s->failure, &reply, 2,
-                               (const char *[]){"PEXPIRETIME", "torc:none"});
+    REPLY_AUTO struct resp_reply reply = {0};
+    const struct slice argv[] = {slice_str("PEXPIRETIME"), key};
+    int st = client_call(from->client, ARRAY_SIZE(argv), argv, failure, &reply);
     if (st < 0)
         return st;
-    s->absolute = reply.type == RESP_REPLY_INTEGER;
-    resp_reply_free(&reply);
+    if (reply.type == RESP_REPLY_INTEGER || status_of(&reply) != ST_DENIED)
+        *ret_times = SCAN_TIMES_TOLD;
+    else
+        *ret_times =
+            client_error_is(&reply, "ERR unknown") ? SCAN_TIMES_LACKING : SCAN_TIMES_DENIED;
     return 0;
 }
 
@@ -433,7 +469,7 @@ int scan_run(const struct scan_from *from, const char *match, entry_visit visit,
              struct scan_counts *counts, struct failure *failure)
 {
     struct scan s = scan_make(from, visit, ctx, counts, failure);
-    int st = learn_expiry(&s);
+    int st = client_connect(from->client, failure);
     s.with_values = from->is_torc; /* a user who may not run PEXPIRETIME gets no values */
     return scan_end(&s, st < 0 ? st : take_portions(&s, match));
 }
@@ -452,8 +488,7 @@ int scan_keys(const struct scan_from *from, const struct resp_reply *keys, entry
 {
     struct scan_counts counts = {0};
     struct scan s = scan_make(from, visit, ctx, &counts, failure);
-    int st = learn_expiry(&s);
-    return scan_end(&s, st < 0 ? st : take_keys(&s, keys));
+    return scan_end(&s, take_keys(&s, keys));
 }
 
 uint64_t scan_estimate(struct client *source)

@@ -8,6 +8,7 @@
 #include "transfer/part.h"
 
 #define SCAN_TYPES_MAX 16
+#define SCAN_MOVED     ST_RANGE /* the status of a redirection */
 
 struct scan_counts {
     uint64_t keys, strings, collections;
@@ -26,6 +27,7 @@ struct scan_from {
     const char *(*advice)(const struct resp_reply *error);
     bool only_strings; /* collections are counted and left, too */
     bool is_torc;      /* it may know SCAN ... VALUES, which spares most questions */
+    bool is_asking;    /* the node is importing the keys' slots, so ASKING precedes each command */
     /* Called with the visitor's context for each key that is counted and left. May be NULL. */
     void (*skipped)(void *ctx, struct slice key, const char *type);
     /* Makes the visitor forget the parts of the unfinished key. Returns false if it can't. A second
@@ -46,10 +48,19 @@ int scan_names(const struct scan_from *from, const char *match, names_visit visi
 int scan_keys(const struct scan_from *from, const struct resp_reply *keys, entry_visit visit,
               void *ctx, struct failure *failure);
 
+/* Whether the server tells the expiry times of keys such as this one, and not only their TTLs. */
+enum scan_times { SCAN_TIMES_UNASKED, SCAN_TIMES_TOLD, SCAN_TIMES_DENIED, SCAN_TIMES_LACKING };
+int scan_ask_times(const struct scan_from *from, struct slice key, struct failure *failure,
+                   enum scan_times *ret_times);
+
+/* Queues a command, and waits for the next reply. */
+void scan_queue(const struct scan_from *from, size_t argc, const struct slice *argv);
+int scan_next(const struct scan_from *from, struct failure *failure, struct resp_reply *ret_reply);
 /* The next reply, which must have this type. */
 int scan_receive(const struct scan_from *from, const char *command, enum resp_reply_type type,
                  struct failure *failure, struct resp_reply *ret_reply);
-/* The failure for a reply that is an error, or not of the expected form. */
+/* The failure for a reply that is an error, or not of the expected form. An error that may pass
+ * gives SCAN_MOVED or ST_CLOSED. */
 int scan_unexpected(const struct scan_from *from, const char *command,
                     const struct resp_reply *reply, struct failure *failure);
 

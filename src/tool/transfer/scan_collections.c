@@ -58,15 +58,21 @@ static const char *const page_commands[PART_REFUSED] = {
     [PART_ZSET] = "ZSCAN", [PART_ENTRIES] = "XRANGE", [PART_PENDING] = "XPENDING",
 };
 
+bool scan_collections_was_changing(struct slice refusal)
+{
+    return slice_equal(refusal, slice_str(list_shifted)) ||
+           slice_equal(refusal, slice_str(key_lost));
+}
+
 static int receive(struct scan_collections *s, struct resp_reply *ret_reply)
 {
-    return connection_receive(s->from->client->connection, s->maker.failure, ret_reply);
+    return scan_next(s->from, s->maker.failure, ret_reply);
 }
 
 static int call(struct scan_collections *s, size_t argc, const struct slice *argv,
                 struct resp_reply *ret_reply)
 {
-    connection_queue(s->from->client->connection, argc, argv);
+    scan_queue(s->from, argc, argv);
     return receive(s, ret_reply);
 }
 
@@ -195,7 +201,7 @@ static void check_tree(struct scan_collections *s, struct pages *p, const struct
 static int check_type(struct scan_collections *s, struct pages *p)
 {
     REPLY_AUTO struct resp_reply type = {0};
-    connection_queue(s->from->client->connection, 2, (struct slice[]){slice_str("TYPE"), p->key});
+    scan_queue(s->from, 2, (struct slice[]){slice_str("TYPE"), p->key});
     int st = scan_receive(s->from, "TYPE", RESP_REPLY_STATUS, s->maker.failure, &type);
     p->lost =
         st == 0 && !slice_is_word(resp_reply_text(&type), head_type_name(part_forms[p->kind].type));
@@ -212,20 +218,17 @@ static struct pages pages_make(struct slice key, enum part_kind kind)
 static void ask_page(struct scan_collections *s, struct pages *p)
 {
     char digits[2][NUMBER_TEXT_MAX];
-    struct connection *connection = s->from->client->connection;
     struct slice command = slice_str(page_commands[p->kind]), cursor = slice_str(p->cursor);
     struct slice count = slice_make(digits[0], number_format_u64(digits[0], p->count));
     struct slice word = slice_str("COUNT"), end = slice_str("+");
     if (p->kind == PART_LIST) {
         cursor = slice_make(digits[0], number_format_u64(digits[0], p->rows - overlap_of(p)));
         end = slice_make(digits[1], number_format_u64(digits[1], p->rows + p->count - 1));
-        connection_queue(connection, 4, (struct slice[]){command, p->key, cursor, end});
+        scan_queue(s->from, 4, (struct slice[]){command, p->key, cursor, end});
     } else if (p->kind == PART_ENTRIES) {
-        connection_queue(connection, 6,
-                         (struct slice[]){command, p->key, cursor, end, word, count});
+        scan_queue(s->from, 6, (struct slice[]){command, p->key, cursor, end, word, count});
     } else if (p->kind == PART_PENDING) {
-        connection_queue(connection, 6,
-                         (struct slice[]){command, p->key, p->group, cursor, end, count});
+        scan_queue(s->from, 6, (struct slice[]){command, p->key, p->group, cursor, end, count});
     } else {
         struct slice argv[7] = {command, p->key, cursor, word, count};
         size_t argc = 5;
@@ -236,7 +239,7 @@ static void ask_page(struct scan_collections *s, struct pages *p)
             argv[argc++] = slice_str("PERSISTENT");
         if (p->with_tree)
             argv[argc++] = slice_str("WITHTREE");
-        connection_queue(connection, argc, argv);
+        scan_queue(s->from, argc, argv);
     }
 }
 

@@ -40,3 +40,5 @@ struct scan_collections {
 /* The connection has no pending replies before or after the call. A list that has shifted
  * ends with PART_REFUSED. */
 int scan_collections_read(struct scan_collections *s, struct scan_key *keys, size_t count);
+/* Whether writes during the read are the reason of a PART_REFUSED. */
+bool scan_collections_was_changing(struct slice refusal);

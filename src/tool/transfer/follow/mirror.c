@@ -19,7 +19,7 @@ bool mirror_follows(const struct mirror *m, int database)
     return m->args->all || database == m->only_database;
 }
 
-static int target_of(const struct mirror *m, int database)
+int mirror_target(const struct mirror *m, int database)
 {
     return m->args->all ? database : APPLIER_OWN_KEYSPACE;
 }
@@ -29,9 +29,9 @@ static int check_keyspace(struct mirror *m, int database, struct failure *failur
     REPLY_AUTO struct resp_reply list = {0}, keys = {0};
     const struct slice details[] = {slice_str("KEYSPACE"), slice_str("LIST"), slice_str("DETAILS")};
     const struct slice dbsize = slice_str("DBSIZE");
-    int st = applier_call(&m->applier, target_of(m, database), 3, details, failure, &list);
+    int st = applier_call(&m->applier, mirror_target(m, database), 3, details, failure, &list);
     if (st == 0)
-        st = applier_call(&m->applier, target_of(m, database), 1, &dbsize, failure, &keys);
+        st = applier_call(&m->applier, mirror_target(m, database), 1, &dbsize, failure, &keys);
     if (st < 0)
         return st;
     const struct resp_reply *info = keyspaces_details(m->applier.client, &list);
@@ -48,12 +48,11 @@ static int check_keyspace(struct mirror *m, int database, struct failure *failur
                            name, name);
     if (fields_int(info, "maxsize", 0) == 0)
         return 0;
-    return evictions_check(&m->evictions[database], &m->applier, target_of(m, database),
+    return evictions_check(&m->evictions[database], &m->applier, mirror_target(m, database),
                            EVICTIONS_BEGIN, failure);
 }
 
-/* Called before each write to a database. */
-static int admit(struct mirror *m, int database, struct failure *failure)
+int mirror_admit(struct mirror *m, int database, struct failure *failure)
 {
     int st = 0;
     if (m->is_known[database])
@@ -69,7 +68,7 @@ static int admit(struct mirror *m, int database, struct failure *failure)
 
 int mirror_begin(struct mirror *m, struct failure *failure)
 {
-    int st = m->args->all ? 0 : admit(m, m->only_database, failure);
+    int st = m->args->all ? 0 : mirror_admit(m, m->only_database, failure);
     for (int database = 0; st == 0 && m->args->all && database < KEYSPACES_NUMBERED; database++)
         st = check_keyspace(m, database, failure);
     REPLY_AUTO struct resp_reply libraries = {0};
@@ -101,12 +100,25 @@ int mirror_select(struct mirror *m, struct slice number, struct failure *failure
     return parse_database(number, failure, &m->database);
 }
 
+int mirror_write(struct mirror *m, int database, bool builds, size_t argc, const struct slice *argv,
+                 struct failure *failure)
+{
+    struct evictions *e = &m->evictions[database];
+    e->has_built |= builds;
+    if (e->has_built && e->has_exceeded) {
+        m->next_check_ms = 0; /* the check fails, before the write can spoil a key */
+        return mirror_flush(m, failure);
+    }
+    applier_add(&m->applier, mirror_target(m, database), argc, argv);
+    return 0;
+}
+
 /* --- commands. Each function takes that in m->words --- */
 
 static int add_write(struct mirror *m, struct failure *failure)
 {
     struct command_words *w = &m->words;
-    int st = admit(m, m->database, failure);
+    int st = mirror_admit(m, m->database, failure);
     if (st < 0 || !mirror_follows(m, m->database))
         return st;
     m->held.database = m->database;
@@ -123,13 +135,10 @@ static int add_write(struct mirror *m, struct failure *failure)
                 "torc: the source ran %.*s, and Torc may order or choose its elements differently. "
                 "Check the move with --verify.\n",
                 (int)w->argv[0].len, (const char *)w->argv[0].data);
-    struct evictions *e = &m->evictions[m->database];
-    e->has_built |= evictions_write_builds(w->argc, w->argv, &m->deleted);
-    if (e->has_built && e->has_exceeded) {
-        m->next_check_ms = 0; /* the check fails, before the write can spoil a key */
-        return mirror_flush(m, failure);
-    }
-    applier_add(&m->applier, target_of(m, m->database), w->argc, w->argv);
+    bool builds = evictions_write_builds(w->argc, w->argv, &m->deleted);
+    st = mirror_write(m, m->database, builds, w->argc, w->argv, failure);
+    if (st < 0)
+        return st;
     m->writes++;
     m->deletes += slice_is_word(w->argv[0], "del") || slice_is_word(w->argv[0], "unlink") ||
                   slice_is_word(w->argv[0], "hdel");
@@ -172,7 +181,7 @@ static int on_flushall(struct mirror *m, struct failure *failure)
     const struct slice flushdb = slice_str("FLUSHDB");
     for (int database = 0; database < MIRROR_DATABASES; database++)
         if (m->is_known[database] && mirror_follows(m, database))
-            applier_add(&m->applier, target_of(m, database), 1, &flushdb);
+            applier_add(&m->applier, mirror_target(m, database), 1, &flushdb);
     m->writes++;
     return 0;
 }
@@ -206,7 +215,7 @@ static int admit_destination(struct mirror *m, size_t at, struct failure *failur
                            "%.*s brings keys from a database that is not copied: use --all.",
                            (int)m->words.argv[0].len, (const char *)m->words.argv[0].data);
     m->evictions[database].has_built |= m->args->all && slice_is_word(m->words.argv[0], "swapdb");
-    return st < 0 ? st : admit(m, database, failure);
+    return st < 0 ? st : mirror_admit(m, database, failure);
 }
 
 static int on_move(struct mirror *m, struct failure *failure)
@@ -302,7 +311,7 @@ int mirror_check_evictions(struct mirror *m, enum evictions_moment moment, struc
         bool is_due = moment == EVICTIONS_END ? e->has_built : e->is_cache;
         if (!e->has_exceeded && !(m->is_known[database] && is_due))
             continue;
-        if (evictions_check(e, &m->applier, target_of(m, database), moment, &why) == 0)
+        if (evictions_check(e, &m->applier, mirror_target(m, database), moment, &why) == 0)
             continue;
         if (st < 0)
             failure_print(failure); /* each spoiled cache is named */
@@ -333,7 +342,7 @@ int mirror_sync(struct mirror *m, struct failure *failure)
         if (database != m->only_database && !(m->args->all && m->is_known[database]))
             continue;
         REPLY_AUTO struct resp_reply reply = {0};
-        st = applier_call(&m->applier, target_of(m, database), ARRAY_SIZE(argv), argv, failure,
+        st = applier_call(&m->applier, mirror_target(m, database), ARRAY_SIZE(argv), argv, failure,
                           &reply);
     }
     return st;
@@ -352,7 +361,7 @@ int mirror_release(struct mirror *m, enum held_scope scope, struct failure *fail
             continue;
         REPLY_AUTO struct resp_reply pong = {0};
         m->held.database = database;
-        st = applier_call(&m->applier, target_of(m, database), 1, &ping, failure, &pong);
+        st = applier_call(&m->applier, mirror_target(m, database), 1, &ping, failure, &pong);
         if (st == 0)
             st = held_release(&m->held, scope, m->applier.client, failure);
     }

@@ -48,9 +48,16 @@ int mirror_sync(struct mirror *m, struct failure *failure);
 int mirror_release(struct mirror *m, enum held_scope scope, struct failure *failure);
 void mirror_done(struct mirror *m);
 
+bool mirror_follows(const struct mirror *m, int database);
+int mirror_target(const struct mirror *m, int database); /* its name for the applier */
+/* Call it before each write to a database. One that is not followed is named, once. */
+int mirror_admit(struct mirror *m, int database, struct failure *failure);
+/* Adds a write as it is. `builds` is as in evictions.h. */
+int mirror_write(struct mirror *m, int database, bool builds, size_t argc, const struct slice *argv,
+                 struct failure *failure);
+
 /* --- between mirror.c and mirror_load.c --- */
 
-bool mirror_follows(const struct mirror *m, int database);
 int mirror_select(struct mirror *m, struct slice number, struct failure *failure);
 /* Adds a write to the selected database, if that is followed. */
 int mirror_add(struct mirror *m, size_t argc, const struct slice *argv, struct failure *failure);

@@ -15,6 +15,7 @@
 #include "transfer/follow/forecast.h"
 #include "transfer/follow/mirror.h"
 #include "transfer/follow/receiver.h"
+#include "transfer/follow/rounds.h"
 
 #define READ_BYTES ((size_t)1 << 20)
 #define BATCH_EVERY_MS \
@@ -22,6 +23,7 @@
 #define REPORT_EVERY_MS 1000
 #define QUIET_MS        100 /* without a write, before a move ends as equal */
 #define POLL_MS         5
+#define BEHIND_MS       2000 /* see note_backlog() */
 
 struct move {
     const struct args *args;
@@ -31,6 +33,11 @@ struct move {
     struct mirror mirror;
     struct buffer unparsed; /* the stream from the applied offset on */
     struct command_words scratch;
+    struct masters *masters; /* for the rounds and --verify; or NULL */
+    struct rounds rounds;
+    bool follows_keys;
+    uint64_t backlog_ms; /* note_backlog() */
+    bool has_fallen_behind;
 
     /* The main thread blocks while a server hangs, so the watchdog reports the lag then. */
     pthread_t watchdog;
@@ -90,12 +97,13 @@ __attribute__((format(printf, 4, 5))) static void report(struct move *m, const c
                                                          uint64_t lag_bytes, const char *format,
                                                          ...)
 {
+    bool lags = m->follows_keys ? !m->reported_equal : lag_bytes > 0;
     m->reported_ms = now_ms();
     if (m->args->output == OUTPUT_JSON) {
         printf("{\"state\":\"%s\",\"keys\":%" PRIu64 ",\"writes\":%" PRIu64 ",\"offset\":%" PRIu64
                ",\"lag_bytes\":%" PRIu64 ",\"lag_ms\":%" PRIu64 ",\"lost_replies\":%" PRIu64 "}\n",
                state, m->keys, m->writes, (uint64_t)m->receiver.applied, lag_bytes,
-               lag_bytes > 0 ? m->reported_ms - m->complete_ms : 0, m->lost_replies);
+               lags ? m->reported_ms - m->complete_ms : 0, m->lost_replies);
     } else {
         va_list args;
         va_start(args, format);
@@ -105,6 +113,24 @@ __attribute__((format(printf, 4, 5))) static void report(struct move *m, const c
         va_end(args);
     }
     fflush(stdout);
+}
+
+static void warn_of_backlog(struct move *m)
+{
+    if (!m->has_fallen_behind)
+        fputs("torc: WARNING: the move is falling behind: the source changes faster than it is "
+              "copied. Slow its writers, give Torc more CPU, or run the import nearer to both. "
+              "Otherwise the writers' pause lasts until the rest is copied.\n",
+              stderr);
+    m->has_fallen_behind = true;
+}
+
+/* took_ms: to apply all that was waiting. A move catches up only if that gets shorter each time. */
+static void note_backlog(struct move *m, uint64_t took_ms)
+{
+    if (m->backlog_ms > BEHIND_MS && took_ms >= m->backlog_ms)
+        warn_of_backlog(m);
+    m->backlog_ms = took_ms;
 }
 
 /* --- the stream --- */
@@ -266,6 +292,7 @@ static void report_lag(struct move *m, bool is_quiet)
     uint64_t lag_bytes = offset > applied ? offset - applied : 0;
     pthread_mutex_lock(&m->lock);
     if (is_known && applied >= m->mark) {
+        note_backlog(m, lag_bytes > 0 ? asked_ms - m->mark_ms : 0);
         m->complete_ms = lag_bytes == 0 ? asked_ms : m->mark_ms;
         m->mark = offset;
         m->mark_ms = asked_ms;
@@ -291,9 +318,13 @@ static void *report_stalls(void *ctx)
         uint64_t now = now_ms(), applied = m->receiver.applied, lag_bytes = received(m) - applied;
         if (now - m->progress_ms >= REPORT_EVERY_MS && now - m->reported_ms >= REPORT_EVERY_MS) {
             m->reported_equal = false;
-            report(m, "stalled", lag_bytes, "lag %.1f s (%s), waiting for %s",
-                   (double)(now - m->complete_ms) / 1000, number_format_size(size, lag_bytes),
-                   m->asks_source ? "the source" : "Torc");
+            double lag_s = (double)(now - m->complete_ms) / 1000;
+            if (m->follows_keys)
+                report(m, "stalled", 0, "lag %.1f s, waiting for %s", lag_s,
+                       m->rounds.copier.waits_for_torc ? "Torc" : "the source");
+            else
+                report(m, "stalled", lag_bytes, "lag %.1f s (%s), waiting for %s", lag_s,
+                       number_format_size(size, lag_bytes), m->asks_source ? "the source" : "Torc");
         }
         pthread_mutex_unlock(&m->lock);
     }
@@ -362,6 +393,86 @@ static int finish(struct move *m, struct failure *failure)
 
 static int copy_stream(struct move *m, struct failure *failure)
 {
+    int st = follow(m, failure);
+    return st < 0 ? st : finish(m, failure);
+}
+
+/* --- keys --- */
+
+/* Called after each round, and during a long one. */
+static void report_keys(void *ctx)
+{
+    struct move *m = ctx;
+    const struct rounds *r = &m->rounds;
+    note_progress(m);
+    if (r->has_overflowed)
+        warn_of_backlog(m);
+    pthread_mutex_lock(&m->lock);
+    bool was_equal = m->reported_equal;
+    bool is_due = !r->is_quiet && now_ms() - m->reported_ms >= REPORT_EVERY_MS;
+    m->complete_ms = r->complete_ms;
+    m->reported_equal = r->is_quiet;
+    if (r->is_quiet && !was_equal)
+        report(m, "equal", 0,
+               "lag 0 after %" PRIu64 " %s. Ctrl-C copies the rest, and ends the move",
+               COUNTED(m->writes, "write", "writes"));
+    else if (is_due && !r->is_loaded && r->retry.failures == 0)
+        report(m, "loading", 0, "%" PRIu64 " %s so far", COUNTED(m->keys, "key", "keys"));
+    else if (is_due)
+        report(m, r->retry.failures > 0 ? "disconnected" : "following", 0,
+               "lag %.1f s after %" PRIu64 " %s%s", (double)(now_ms() - m->complete_ms) / 1000,
+               COUNTED(m->writes, "write", "writes"),
+               r->pass.is_running ? "; copying keys again, since changes may have been missed"
+                                  : "");
+    pthread_mutex_unlock(&m->lock);
+}
+
+static int copy_keys(struct move *m, struct failure *failure)
+{
+    struct rounds *r = &m->rounds;
+    int st = 0;
+    while (st == 0 && (!r->is_loaded || is_following)) {
+        uint64_t began_ms = now_ms();
+        bool was_loaded = r->is_loaded;
+        st = rounds_next(r, failure);
+        if (st < 0)
+            break;
+        if (r->is_loaded && !was_loaded)
+            is_following = true;
+        note_backlog(m, r->changes_ms);
+        report_keys(m);
+        st = pause_until(is_following ? began_ms + BATCH_EVERY_MS : 0, failure);
+    }
+    is_following = false;
+    return st < 0 ? st : rounds_finish(r, QUIET_MS, failure);
+}
+
+/* If it fails, nothing has been written. */
+static int begin_keys(struct move *m, const char *reason, struct failure *failure)
+{
+    m->masters = masters_create(m->source, m->source->is_cluster);
+    m->rounds.copier = (struct copier){.mirror = &m->mirror, .on_progress = report_keys, .ctx = m};
+    int st = rounds_begin(&m->rounds, m->masters, failure);
+    if (st < 0) {
+        rounds_done(&m->rounds);
+        masters_free(m->masters);
+        m->masters = NULL;
+        return failure_set(failure, st, "the source's keys can't be followed: %s", failure->text);
+    }
+    fprintf(stderr,
+            "torc: the source %s, so the import follows keys and not commands: it copies each "
+            "changed key again. Torc equals the source only at `ready`.\n",
+            reason);
+    m->follows_keys = true;
+    m->complete_ms = now_ms();
+    report(m, "loading", 0, "the keys of %s", m->source->name);
+    return 0;
+}
+
+/* --- a move --- */
+
+static int copy_changes(struct move *m, struct failure *failure)
+{
     sigset_t all, before;
     note_progress(m);
     m->is_watched = true;
@@ -371,15 +482,12 @@ static int copy_stream(struct move *m, struct failure *failure)
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (err != 0)
         return failure_errno(failure, err, "can't start", "a thread");
-    int st = follow(m, failure);
-    if (st == 0)
-        st = finish(m, failure);
+    int st = (m->follows_keys ? copy_keys : copy_stream)(m, failure);
     m->is_watched = false;
     pthread_join(m->watchdog, NULL);
+    m->reported_equal = st == 0;
     return st;
 }
-
-/* --- a move --- */
 
 static int copy_snapshot(struct move *m, struct failure *failure)
 {
@@ -434,18 +542,43 @@ static int release(struct move *m, struct failure *failure)
     return 0;
 }
 
+/* Chooses how to follow. A source with one master can be followed in either way. */
+static int begin_move(struct move *m, struct failure *failure)
+{
+    struct failure why;
+    int st = 0;
+    if (m->source->is_cluster) {
+        st = begin_keys(m, "is a cluster", failure);
+        if (st == 0 || m->source->node_count > 1)
+            return st;
+        fprintf(
+            stderr,
+            "torc: %s\ntorc: following its only master as a replica. Move no slots meanwhile.\n",
+            failure->text);
+    }
+    st = forecast_warn(&m->mirror, &m->source->client, failure);
+    if (st == 0)
+        st = copy_snapshot(m, failure);
+    if (st != ST_DENIED || !m->receiver.has_failed || m->receiver.has_snapshot ||
+        m->source->is_cluster)
+        return st;
+    if (begin_keys(m, "forbids PSYNC", &why) == 0)
+        return 0;
+    failure_print(&why);
+    return st;
+}
+
 static int run_move(struct move *m, struct failure *failure)
 {
     struct failure why;
     int st = mirror_begin(&m->mirror, failure);
-    if (st == 0)
-        st = forecast_warn(&m->mirror, &m->source->client, failure);
     if (st < 0)
         return st;
     catch_signals();
-    st = copy_snapshot(m, failure);
+    st = begin_move(m, failure);
     if (st == 0)
-        st = copy_stream(m, failure);
+        st = copy_changes(m, failure);
+    rounds_done(&m->rounds);
     receiver_stop(&m->receiver); /* the source must not wait for a replica that applies no more */
     print_notes(m);
     if (st == 0 && mirror_release(&m->mirror, HELD_URGENT, &why) < 0)
@@ -522,13 +655,13 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
         st = redis_source_open(&m->url, args, args->timeout_ms, failure, &m->source);
     if (st < 0)
         return st;
-    if (m->source->node_count > 1)
-        return failure_set(failure, ST_UNSUPPORTED,
-                           "--follow and --verify take one server, and this is a Redis Cluster. "
-                           "Stop its writers, and import without these options.");
     m->mirror.only_database = m->url.keyspace;
     st = args->follow ? run_move(m, failure) : 0;
-    return st == 0 && args->verify ? compare_run(args, m->source, target, failure, ret_equal) : st;
+    if (st < 0 || !args->verify)
+        return st;
+    if (m->masters == NULL)
+        m->masters = masters_create(m->source, m->source->node_count > 1);
+    return compare_run(args, m->masters, target, failure, ret_equal);
 }
 
 int move_run(const struct args *args, struct client *target)
@@ -544,6 +677,7 @@ int move_run(const struct args *args, struct client *target)
     pthread_mutex_destroy(&m->lock);
     if (st < 0)
         failure_print(&failure);
+    masters_free(m->masters);
     redis_source_close(m->source);
     mirror_done(&m->mirror);
     buffer_free(&m->unparsed);
