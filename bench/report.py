@@ -329,6 +329,19 @@ def move(part: Result) -> Blocks:
               for mode, one in part["modes"].items() if one["catch_up_s"] >= CATCH_UP_S_MAX and one["lag_ms_max"] >= CAUGHT_UP_MS)]
 
 
+def move_cluster(part: Result) -> Blocks:
+    rows = [("the first copy", "{copy_s:.0f} s"), ("lag after that, median / max", "{lag_ms:,.0f} / {lag_ms_max:,.0f} ms"),
+            ("the source's CPU without the import", "{cores:.2f} cores"),
+            ("added to it, during / after the first copy", "{added_copying:.2f} / {added_following:.2f} cores"),
+            ("importer's peak memory", "{0:.0f} MiB"), ("**the writers' pause**", "**{pause_s:.2f} s**"),
+            ("`--verify`", "{equal_keys:,} equal keys in {verify_s:.0f} s")]
+    return [text(f"""A {part['source']} Cluster of three masters takes {part['writes_per_s']:,.0f} writes of random keys a second, while
+                 `torc import` [follows its keys](import.md#follow-keys) into three nodes with default settings on the same machine.
+                 60% of the keys are strings of 100 bytes, 39% are hashes, lists, sets and sorted sets of five elements, and 1% are streams
+                 with a group. The writers' pause lasts until it says `ready`, and excludes their own start."""),
+            table(["Measurement", "Result"], ([title, form.format(part["peak_bytes"] / MIB, **part)] for title, form in rows))]
+
+
 def siblings(part: Result) -> Blocks:
     return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](develop/quorum.md#keep-both-values) and a plain one, each with
                  {part['keys']:,} values of 100 bytes. A round reads or replaces each value once, without conflicts.
@@ -448,7 +461,8 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "similar-jobs": ("Similar jobs in a script", similar_jobs),
     "one-redis": ("Three nodes as one Redis", one_redis),
-    "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move), "siblings": ("Siblings", siblings),
+    "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move),
+    "move-cluster": ("A move from a cluster", move_cluster), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands), "edits": ("Edits of a long string", edits),
     "cache": ("A keyspace that evicts", cache), "cache-shards": ("Eviction on uneven shards", cache_shards),
     "cache-disk": ("The disk space of a cache", cache_disk),
