@@ -155,7 +155,8 @@ static int ask_importer(struct masters *m, struct masters_map *map, size_t slot,
         snprintf(key, sizeof(key), "torc:none:%u", number++);
     } while (slot_of(slice_str(key)) != slot);
     int st = masters_call(m, map->owner[slot], 2, (const char *[]){"EXISTS", key}, failure, &reply);
-    const char *text = client_error_is(&reply, "ASK") ? (const char *)reply.data : "";
+    bool asks = reply.data != NULL && client_error_is(&reply, "ASK");
+    const char *text = asks ? (const char *)reply.data : "";
     const char *space = strrchr(text, ' '), *colon = space != NULL ? strrchr(space, ':') : NULL;
     uint16_t node = NO_NODE;
     if (colon != NULL)

@@ -81,6 +81,7 @@ static int copy_changed(struct rounds *r, struct failure *failure)
         mark_all_stale(r->copier.masters);
         names_clear(&r->changed);
     }
+    copier_postpone_busy(&r->copier, &r->changed);
     int st = visit_names(r, &r->changed, &r->copied, PAGE_KEYS, copy_page, failure);
     return st < 0 ? st : copier_flush(&r->copier, failure);
 }
@@ -92,7 +93,6 @@ static int poll_source(struct rounds *r, struct failure *failure)
     if (st < 0)
         return st;
     r->copier.mirror->writes += names_count(&fresh);
-    copier_postpone_busy(&r->copier, &fresh);
     names_move(&fresh, &r->changed, r->copied);
     r->changed = fresh;
     r->copied = 0;
@@ -193,6 +193,85 @@ static int continue_pass(struct rounds *r, uint64_t until_ms, struct failure *fa
     return st;
 }
 
+/* --- streams, whose groups change silently --- */
+
+/* Compares two replies to XINFO STREAM FULL, or two of their groups or consumers. The replies show
+ * only one pending entry, so with `is_strict` any counts as a difference. */
+static bool has_same_state(const struct resp_reply *a, const struct resp_reply *b, bool is_strict)
+{
+    static const char *const names[] = {
+        "last-generated-id", "max-deleted-entry-id", "entries-added", "groups",   "name",
+        "last-delivered-id", "entries-read",         "pel-count",     "consumers"};
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+        const struct resp_reply *x = fields_get(a, names[i]), *y = fields_get(b, names[i]);
+        if (x == NULL)
+            continue;
+        if (y == NULL || x->type != y->type || x->integer != y->integer || x->count != y->count ||
+            !slice_equal(resp_reply_text(x), resp_reply_text(y)))
+            return false;
+        for (size_t k = 0; k < x->count; k++)
+            if (!has_same_state(&x->items[k], &y->items[k], is_strict))
+                return false;
+    }
+    return !is_strict || fields_int(a, "pel-count", 0) == 0;
+}
+
+static int check_streams_at(void *ctx, struct masters_batch *b, struct failure *failure)
+{
+    struct rounds *r = ctx;
+    struct client *torc = r->copier.mirror->applier.client;
+    int st = client_connect(torc, failure);
+    for (size_t i = 0; st == 0 && i < b->keys.count; i++) {
+        const struct slice xinfo[] = {
+            slice_str("XINFO"), slice_str("STREAM"), resp_reply_text(&b->keys.items[i]),
+            slice_str("FULL"),  slice_str("COUNT"),  slice_str("1")};
+        scan_queue(&b->from, ARRAY_SIZE(xinfo), xinfo);
+        connection_queue(torc->connection, ARRAY_SIZE(xinfo), xinfo);
+    }
+    for (size_t i = 0; st == 0 && i < b->keys.count; i++) {
+        REPLY_AUTO struct resp_reply original = {0}, copy = {0};
+        st = scan_next(&b->from, failure, &original);
+        if (st == 0)
+            st = connection_receive(torc->connection, failure, &copy);
+        if (st < 0 || client_error_is(&original, "ERR no such key") ||
+            client_error_is(&original, "WRONGTYPE"))
+            continue;
+        if (original.type != RESP_REPLY_ARRAY ||
+            !has_same_state(&original, &copy, r->copier.is_ending))
+            names_add(&r->changed, resp_reply_text(&b->keys.items[i]));
+    }
+    return st;
+}
+
+static int select_in_torc(struct rounds *r, const struct database *d, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply pong = {0};
+    return copier_call(&r->copier, d->number, 1, (struct slice[]){slice_str("PING")}, failure,
+                       &pong);
+}
+
+static int check_streams(struct rounds *r, const struct database *d, struct resp_reply *keys,
+                         struct failure *failure)
+{
+    int st = select_in_torc(r, d, failure);
+    return st < 0 ? st
+                  : masters_read(r->copier.masters, d->name, keys, check_streams_at, r, failure);
+}
+
+/* This only leaves less for the end, so it may miss some when the set changes. */
+static int check_some_streams(struct rounds *r, struct failure *failure)
+{
+    struct names some = {0};
+    struct slice name;
+    while (names_count(&some) < PAGE_STREAMS && names_next(&r->copier.streams, &r->checked, &name))
+        names_add(&some, name);
+    if (names_count(&some) < PAGE_STREAMS)
+        r->checked = 0;
+    int st = visit_names(r, &some, &(size_t){0}, PAGE_STREAMS, check_streams, failure);
+    names_clear(&some);
+    return st;
+}
+
 /* --- rounds --- */
 
 /* Returns 0 if another attempt is due. */
@@ -235,7 +314,10 @@ int rounds_next(struct rounds *r, struct failure *failure)
     r->is_quiet =
         names_count(&r->changed) == 0 && !needs_pass(r) && r->facts.silent_writes == silent_writes;
     begin_pass(r);
-    st = copy_changed(r, failure);
+    if (r->facts.silent_writes != silent_writes)
+        st = check_some_streams(r, failure);
+    if (st == 0)
+        st = copy_changed(r, failure);
     r->changes_ms = now_ms() - began_ms;
     if (st == 0)
         st = continue_pass(r, now_ms() + PASS_MS, failure);
@@ -248,68 +330,6 @@ int rounds_next(struct rounds *r, struct failure *failure)
 }
 
 /* --- the end --- */
-
-/* Compares two replies to XINFO STREAM FULL, or two of their groups or consumers. Pending entries
- * count as a difference, since the replies show only one. */
-static bool has_same_state(const struct resp_reply *a, const struct resp_reply *b)
-{
-    static const char *const names[] = {
-        "last-generated-id", "max-deleted-entry-id", "entries-added", "groups",   "name",
-        "last-delivered-id", "entries-read",         "pel-count",     "consumers"};
-    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
-        const struct resp_reply *x = fields_get(a, names[i]), *y = fields_get(b, names[i]);
-        if (x == NULL)
-            continue;
-        if (y == NULL || x->type != y->type || x->integer != y->integer || x->count != y->count ||
-            !slice_equal(resp_reply_text(x), resp_reply_text(y)))
-            return false;
-        for (size_t k = 0; k < x->count; k++)
-            if (!has_same_state(&x->items[k], &y->items[k]))
-                return false;
-    }
-    return fields_int(a, "pel-count", 0) == 0;
-}
-
-static int check_streams_at(void *ctx, struct masters_batch *b, struct failure *failure)
-{
-    struct rounds *r = ctx;
-    struct client *torc = r->copier.mirror->applier.client;
-    int st = client_connect(torc, failure);
-    for (size_t i = 0; st == 0 && i < b->keys.count; i++) {
-        const struct slice xinfo[] = {
-            slice_str("XINFO"), slice_str("STREAM"), resp_reply_text(&b->keys.items[i]),
-            slice_str("FULL"),  slice_str("COUNT"),  slice_str("1")};
-        scan_queue(&b->from, ARRAY_SIZE(xinfo), xinfo);
-        connection_queue(torc->connection, ARRAY_SIZE(xinfo), xinfo);
-    }
-    for (size_t i = 0; st == 0 && i < b->keys.count; i++) {
-        REPLY_AUTO struct resp_reply original = {0}, copy = {0};
-        st = scan_next(&b->from, failure, &original);
-        if (st == 0)
-            st = connection_receive(torc->connection, failure, &copy);
-        if (st < 0 || client_error_is(&original, "ERR no such key") ||
-            client_error_is(&original, "WRONGTYPE"))
-            continue;
-        if (original.type != RESP_REPLY_ARRAY || !has_same_state(&original, &copy))
-            names_add(&r->changed, resp_reply_text(&b->keys.items[i]));
-    }
-    return st;
-}
-
-static int select_in_torc(struct rounds *r, const struct database *d, struct failure *failure)
-{
-    REPLY_AUTO struct resp_reply pong = {0};
-    return copier_call(&r->copier, d->number, 1, (struct slice[]){slice_str("PING")}, failure,
-                       &pong);
-}
-
-static int check_streams(struct rounds *r, const struct database *d, struct resp_reply *keys,
-                         struct failure *failure)
-{
-    int st = select_in_torc(r, d, failure);
-    return st < 0 ? st
-                  : masters_read(r->copier.masters, d->name, keys, check_streams_at, r, failure);
-}
 
 /* Expiries go on without writers. They leave a key missing, or equal to its copy. */
 static int count_late_writes(struct rounds *r, const struct database *d, struct resp_reply *keys,

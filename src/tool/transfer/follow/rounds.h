@@ -31,7 +31,8 @@ struct rounds { /* all zero at first, but for the copier's mirror and callback *
     /* Private: */
     struct tracker_facts facts;
     struct names changed;
-    size_t copied; /* a position in `changed` */
+    size_t copied;  /* a position in `changed` */
+    size_t checked; /* a position in copier.streams */
     uint64_t late_writes;
 };
 
