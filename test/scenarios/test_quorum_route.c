@@ -184,13 +184,45 @@ static void test_nobody_there(void **state)
     client_free(c);
 }
 
+/* Writes and reads through the last node for a minute, while the links to `narrow` carry a quarter
+ * of that. Returns how many such pairs took over half a second after the first ten seconds. */
+static unsigned slow_pairs(struct client *c, unsigned narrow)
+{
+    for (unsigned from = 1; from <= NODES; from++)
+        net_narrow(rig.net, from, narrow, 5000);
+    unsigned slow = 0;
+    uint64_t begin_us = world_now_us(rig.world);
+    for (unsigned n = 0; world_now_us(rig.world) - begin_us < 60000000; n++) {
+        char lines[2100];
+        uint64_t sent_us = world_now_us(rig.world);
+        snprintf(lines, sizeof(lines), "SET k%u %02000u\r\nSTRLEN k%u", n % 50, n, n % 50);
+        client_expect(c, lines, "+OK\r\n:2000\r\n");
+        slow += sent_us - begin_us > 10000000 && world_now_us(rig.world) - sent_us > 500000;
+        rig_run(&rig, 100000);
+    }
+    for (unsigned from = 1; from <= NODES; from++)
+        net_narrow(rig.net, from, narrow, 0);
+    return slow;
+}
+
+/* Each owner in turn. The pause lets its links drain. */
+static void test_late_owner_is_avoided(void **state)
+{
+    struct client *c = client_in_quorum(&rig, NODES);
+    for (unsigned narrow = 1; narrow < NODES; narrow++) {
+        assert_int_equal(slow_pairs(c, narrow), 0);
+        rig_run(&rig, 300000000);
+    }
+    client_free(c);
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_levels_arrive), TEST(test_reads_counted), TEST(test_many_keys),
-        TEST(test_needs_strong),  TEST(test_transaction),   TEST(test_strong_keyspaces),
-        TEST(test_nobody_there),
+        TEST(test_levels_arrive), TEST(test_reads_counted),         TEST(test_many_keys),
+        TEST(test_needs_strong),  TEST(test_transaction),           TEST(test_strong_keyspaces),
+        TEST(test_nobody_there),  TEST(test_late_owner_is_avoided),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

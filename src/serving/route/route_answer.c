@@ -197,6 +197,8 @@ static void item_overdue(struct route *r, struct route_item *i)
     struct route_part *part = i->part;
     if (part->rpc == NULL)
         return;
+    if (!r->sleeps && route_is_quorum(r->reach, i->request.partition))
+        rpc_note_waiting(part->rpc);
     bool broken = rpc_broken(part->rpc);
     if (!broken && !reach_unheard(r->reach, part->node))
         return;

@@ -11,6 +11,7 @@
 #include "group/groups.h"
 #include "route/excuse.h"
 #include "route/reach.h"
+#include "route/rpc.h"
 
 #define OWNERS_TEXT 512
 
@@ -108,7 +109,8 @@ static uint64_t other_member(struct reach *reach, unsigned tries)
 
 /* Of a quorum keyspace each owner may be asked: this node if it is one, else one that answers, and
  * the next one with each try. While this node's clock is off its replica may refuse what others
- * stamp: it is asked when nobody else is left. */
+ * stamp: it is asked when nobody else is left. The first try prefers the owner that has
+ * answered in time for longest. */
 static uint64_t any_owner(struct reach *reach, uint16_t partition, unsigned tries)
 {
     const struct ring_row *row = cluster_view_row(reach->view, partition);
@@ -117,12 +119,20 @@ static uint64_t any_owner(struct reach *reach, uint16_t partition, unsigned trie
     bool owns = count > 0 && ring_set_has_node(&row->owners, reach->self);
     if (owns && tries % count == 0 && !groups_clock_bad(s->node->groups[s->id]))
         return reach->self;
+    uint64_t late = 0, earliest_us = UINT64_MAX;
     for (unsigned n = 0; n < count; n++) {
         uint64_t node = row->owners.list[(n + tries + partition) % count].node;
-        if (node != reach->self && !reach_silent(reach, node) && !is_entering(reach, node))
+        if (node == reach->self || reach_silent(reach, node) || is_entering(reach, node))
+            continue;
+        uint64_t late_us = tries == 0 ? rpc_check_late(reach, node) : 0;
+        if (late_us == 0)
             return node;
+        if (late_us < earliest_us) {
+            earliest_us = late_us;
+            late = node;
+        }
     }
-    return owns ? reach->self : 0;
+    return late == 0 && owns ? reach->self : late;
 }
 
 _Static_assert(RING_REPLICAS_MAX <= 8, "a bit each in a byte");

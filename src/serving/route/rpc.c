@@ -23,6 +23,10 @@
 /* At most so many were given by the other life since the one who tells was last asked. */
 #define UNHEARD_IDS (UINT64_C(1) << 32)
 
+#define LATE_US     REACH_SILENT_US /* a longer round trip is late */
+#define RECOVER_US  60000000        /* a late node must answer in time for so long */
+#define RETRY_US    1000000         /* meanwhile it is pinged this often */
+
 struct rpc {
     struct reach *reach;
     struct rpc_owner *owner;
@@ -32,6 +36,7 @@ struct rpc {
     bool dropped;       /* perhaps: its id is one of an earlier life's */
     uint64_t queues_us; /* then it still stood in a queue */
     uint16_t group;     /* of its message, which decides the shard that gets it */
+    uint64_t sent_us;
 };
 
 _Static_assert(SERVE_COORDINATES < ASK_AFTER && RING_REPLICAS_MAX < 16,
@@ -50,6 +55,19 @@ static void item_write(struct buffer *body, const struct route_request *q)
     bytes_put_u32(body->data + at, (uint32_t)(body->len - at - 4));
 }
 
+/* A later message's answer ends the trip too, since the ping may be lost. */
+static void trip_end(struct reach *r, struct reach_peer *p, uint64_t id)
+{
+    if (p->timed_id == 0 || id < p->timed_id)
+        return;
+    uint64_t now_us = front_now_us(r->front);
+    p->timed_id = 0;
+    if (now_us - p->timed_us > LATE_US)
+        p->late_us = now_us;
+    else if (now_us - p->late_us > RECOVER_US)
+        p->late_us = 0;
+}
+
 struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request *const *requests,
                      unsigned count, const struct rpc_terms *terms, struct rpc_owner *owner)
 {
@@ -57,8 +75,9 @@ struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request 
     struct buffer *body = &r->body;
     struct rpc *x = mem_zalloc(sizeof(*x));
     CHECK(count > 0 && count <= ASK_ITEMS_MAX);
-    *x = (struct rpc){r,     owner, ++r->rpc_last,         node, count, reach_link(r, node),
-                      false, 0,     requests[0]->partition};
+    *x = (struct rpc){
+        r,     owner, ++r->rpc_last,          node,           count, reach_link(r, node),
+        false, 0,     requests[0]->partition, front_now_us(f)};
     map64_put(r->rpcs, x->id, x);
     buffer_append_u8(body, ASK_FORMAT);
     buffer_append_u16(body, (uint16_t)count);
@@ -68,7 +87,7 @@ struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request 
         buffer_append_u64(body, terms->writer);
     struct reach_peer *p = reach_peer(r, node);
     if (p->owed++ == 0)
-        p->silent_since_us = front_now_us(f);
+        p->silent_since_us = x->sent_us;
     struct raft_message m = {
         .code = MESSAGE_ASK,
         .group = requests[0]->partition,
@@ -95,7 +114,32 @@ void rpc_ping(struct front *f, uint64_t node)
                 .shard = (uint16_t)f->shard->id,
                 .body = slice_make(body, sizeof(body))},
     };
+    struct reach_peer *p = reach_peer(r, node);
+    if (p->timed_id == 0) {
+        p->timed_id = m.ask.id;
+        p->timed_us = front_now_us(f);
+    }
     groups_tell(f->node->groups[f->shard->id], node, &m);
+}
+
+void rpc_note_waiting(const struct rpc *x)
+{
+    uint64_t now_us = front_now_us(x->reach->front);
+    if (now_us - x->sent_us > LATE_US)
+        reach_peer(x->reach, x->node)->late_us = now_us;
+}
+
+uint64_t rpc_check_late(struct reach *r, uint64_t node)
+{
+    struct reach_peer *p = map64_get(r->peers, node);
+    uint64_t now_us = front_now_us(r->front);
+    if (p == NULL || p->late_us == 0)
+        return 0;
+    if (now_us - p->pinged_us >= RETRY_US) {
+        p->pinged_us = now_us;
+        rpc_ping(r->front, node);
+    }
+    return p->late_us;
 }
 
 void rpc_abandon(struct rpc *x)
@@ -187,10 +231,12 @@ static void on_answer(struct front *f, uint64_t from, const struct message_answe
 {
     struct reach *r = f->reach;
     struct rpc *x = map64_get(r->rpcs, m->id);
-    reach_peer(r, from)->silent_since_us = front_now_us(f);
-    reach_peer(r, from)->mute = false;
+    struct reach_peer *p = reach_peer(r, from);
+    p->silent_since_us = front_now_us(f);
+    p->mute = false;
+    trip_end(r, p, m->id);
     if (unlikely(m->body.len > BUDGET_SMALL_BYTES))
-        reach_peer(r, from)->long_answer_us = front_now_us(f);
+        p->long_answer_us = front_now_us(f);
     reach_confirm_answered(r, from, m->id);
     if (unlikely(r->lease.begin_us != 0))
         libraries_lease_answered(r, from, m->id);

@@ -27,6 +27,11 @@ struct rpc_terms {
 struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request *const *requests,
                      unsigned count, const struct rpc_terms *terms, struct rpc_owner *owner);
 void rpc_ping(struct front *f, uint64_t node);
+/* For a request that should not wait at its node: notes that node as late, if it is by now. */
+void rpc_note_waiting(const struct rpc *x);
+/* Returns when the node was last late, as it is behind a full link; 0 once it has recovered. Pings
+ * a late node now and then, so that a caller that avoids it learns of that. */
+uint64_t rpc_check_late(struct reach *r, uint64_t node);
 bool rpc_broken(const struct rpc *x);        /* whether the link that carried it broke */
 bool rpc_queues(const struct rpc *x);        /* whether the node recently reported it as queued */
 uint64_t rpc_queued_us(const struct rpc *x); /* when it last did so; 0: never */
