@@ -17,6 +17,8 @@ struct write {     /* a write stores its own index as the value */
     uint16_t keys; /* a bit for each key written */
     enum queue_outcome outcome;
     uint16_t seen[READERS];
+    unsigned life; /* of the first node, when the write was sent */
+    bool expired;  /* a reader has had that event */
 };
 
 struct writer {
@@ -61,8 +63,9 @@ static void on_written(struct queue_client *a, uint32_t number, enum queue_outco
 
 static uint32_t write_add(struct feed_clients *f, unsigned key, unsigned other)
 {
-    f->writes[++f->write_count] =
-        (struct write){.keys = (uint16_t)(1u << key | 1u << other), .outcome = QUEUE_UNCERTAIN};
+    f->writes[++f->write_count] = (struct write){.keys = (uint16_t)(1u << key | 1u << other),
+                                                 .outcome = QUEUE_UNCERTAIN,
+                                                 .life = process_life(f->scene->sim->p[1])};
     return f->write_count;
 }
 
@@ -143,14 +146,24 @@ static void on_begun(struct queue_client *a, uint32_t arg, enum queue_outcome ou
         x->of->writes[n].seen[x->index] = 0;
 }
 
+/* A single node that restarts while its clock is behind may serve an expired key again for some
+ * seconds, and reports no second expiry. A mirror drops such a key by its TTL. */
+static bool is_revived(const struct feed_clients *f, unsigned key, uint32_t value)
+{
+    return f->scene->standalone && key < VALUES && value <= f->write_count &&
+           f->writes[value].expired && f->writes[value].life < process_life(f->scene->sim->p[1]);
+}
+
 static void on_scanned(struct queue_client *a, uint32_t arg, enum queue_outcome outcome,
                        const struct resp_reply *r)
 {
     struct reader *x = reader_of(a);
     if (r == NULL || r->count != KEYS)
         return;
-    for (unsigned k = 0; k < KEYS; k++)
-        x->keys[k] = (struct mirrored){.value = queue_number(&r->items[k])};
+    for (unsigned k = 0; k < KEYS; k++) {
+        uint32_t value = queue_number(&r->items[k]);
+        x->keys[k] = (struct mirrored){.value = is_revived(x->of, k, value) ? 0 : value};
+    }
     x->state = FOLLOWS;
 }
 
@@ -194,6 +207,8 @@ static void take_event(struct reader *x, const struct resp_reply *e)
     if (expired && e[3].integer == m->cancelled_ms)
         world_fail(w, "event", "k%u expires by a time that was replaced before it came", key);
     *next = e[6].integer + 1;
+    if (expired && m->from_event && key < VALUES && m->value <= x->of->write_count)
+        x->of->writes[m->value].expired = true;
     if (set)
         take_value(x, key, queue_number(&e[2]));
     if (!expired && m->expire_ms > e[4].integer)
