@@ -327,9 +327,13 @@ void drill_next(struct drill *d)
 
 void drill_find_preferred(struct drill *d)
 {
+    drill_kill(d, d->outsider); /* so that it forgets which owners were late in earlier drills */
+    drill_heal(d);
+    struct drill_client *c = drill_connect(d, d->outsider);
+    drill_expect(c, "AT all SET @probe 0", "OK"); /* a cut would delay the first after a flush */
     for (unsigned i = 0; i < DRILL_OWNERS; i++)
         drill_cut(d, d->owner[i], d->owner[(i + 1) % DRILL_OWNERS]);
-    drill_expect(drill_connect(d, d->outsider), "AT one SET @probe 1", "OK");
+    drill_expect(c, "AT one SET @probe 1", "OK");
     for (unsigned i = 1; i < DRILL_OWNERS; i++) {
         unsigned node = d->owner[i];
         if (strcmp(drill_ask(drill_connect(d, node), "AT LOCAL GET @probe"), "1") != 0)

@@ -63,8 +63,9 @@ struct reach_peer { /* another node */
     struct reach_window *windows[NODE_SHARDS_MAX]; /* of its shards' rpcs */
     uint64_t long_answer_us;                       /* when its last long answer came; 0: never */
 
-    uint64_t timed_id, timed_us; /* rpc.c's: the ping whose round trip is timed; 0: none */
-    uint64_t late_us;            /* when an answer was last late; 0: it has recovered */
+    uint64_t timed_id, timed_us;     /* rpc.c's: the ping whose round trip is timed; 0: none */
+    uint64_t late_us;                /* when an answer was last late; 0: it has recovered */
+    uint64_t overdue_id, overdue_us; /* the request that was last seen overdue, and when */
 };
 
 struct reach_part {            /* of a partition that is led here, as to transactions */

@@ -55,17 +55,16 @@ static void item_write(struct buffer *body, const struct route_request *q)
     bytes_put_u32(body->data + at, (uint32_t)(body->len - at - 4));
 }
 
-/* A later message's answer ends the trip too, since the ping may be lost. */
+/* Only an answer that does come makes its node late. A lost message says nothing about speed. */
 static void trip_end(struct reach *r, struct reach_peer *p, uint64_t id)
 {
-    if (p->timed_id == 0 || id < p->timed_id)
-        return;
     uint64_t now_us = front_now_us(r->front);
-    p->timed_id = 0;
-    if (now_us - p->timed_us > LATE_US)
+    if (id == p->overdue_id || (id == p->timed_id && now_us - p->timed_us > LATE_US))
         p->late_us = now_us;
-    else if (now_us - p->late_us > RECOVER_US)
+    else if (id == p->timed_id && now_us - p->late_us > RECOVER_US)
         p->late_us = 0;
+    if (id >= p->timed_id)
+        p->timed_id = 0;
 }
 
 struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request *const *requests,
@@ -125,21 +124,27 @@ void rpc_ping(struct front *f, uint64_t node)
 void rpc_note_waiting(const struct rpc *x)
 {
     uint64_t now_us = front_now_us(x->reach->front);
-    if (now_us - x->sent_us > LATE_US)
-        reach_peer(x->reach, x->node)->late_us = now_us;
+    if (now_us - x->sent_us <= LATE_US)
+        return;
+    struct reach_peer *p = reach_peer(x->reach, x->node);
+    p->overdue_id = x->id;
+    p->overdue_us = now_us;
 }
 
 uint64_t rpc_check_late(struct reach *r, uint64_t node)
 {
     struct reach_peer *p = map64_get(r->peers, node);
-    uint64_t now_us = front_now_us(r->front);
-    if (p == NULL || p->late_us == 0)
+    if (p == NULL)
         return 0;
-    if (now_us - p->pinged_us >= RETRY_US) {
+    uint64_t now_us = front_now_us(r->front);
+    bool awaits_ping = p->timed_id != 0 && now_us - p->timed_us > LATE_US;
+    bool is_overdue = p->overdue_id != 0 && (now_us - p->overdue_us < LATE_US || awaits_ping);
+    uint64_t late_us = is_overdue ? now_us : p->late_us;
+    if (late_us != 0 && now_us - p->pinged_us >= RETRY_US) {
         p->pinged_us = now_us;
         rpc_ping(r->front, node);
     }
-    return p->late_us;
+    return late_us;
 }
 
 void rpc_abandon(struct rpc *x)
