@@ -23,7 +23,7 @@ ifeq ($(PRESET),arm64)
 	tools/sysroot build/arm64-sysroot
 endif
 	@cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) -DTORC_WERROR=$(WERROR) --log-level=WARNING || \
-	  { echo "docs/server.md lists what the build needs. To run Torc in containers instead: make docker-run" >&2; exit 1; }
+	  { echo "docs/reference/server.md lists what the build needs. To run Torc in containers instead: make docker-run" >&2; exit 1; }
 
 .PHONY: run
 run: build ## three nodes as one cluster, until Ctrl-C (ARGS passes flags of torcd; CLUSTER_PORT=7500 chooses other ports)
@@ -166,7 +166,7 @@ cluster-faults: all ## clusters of real processes under faults, for half an hour
 
 ## Measure and ship
 .PHONY: bench
-bench: build ## measure beside Redis, Valkey, Kvrocks and etcd, and write docs/BENCHMARKS.md (ARGS=--short: a trial)
+bench: build ## measure beside Redis, Valkey, Kvrocks and etcd, and write docs/reference/BENCHMARKS.md (ARGS=--short: a trial)
 	tools/deps bench
 	TORC_BUILD=$(BUILD) bench/run $(ARGS)
 

@@ -1,4 +1,4 @@
-"""Turns the raw figures of a run into docs/BENCHMARKS.md. The text states methods only, so it holds whatever the figures are."""
+"""Turns the raw figures of a run into docs/reference/BENCHMARKS.md. The text states methods only, so it holds whatever the figures are."""
 import pathlib
 import re
 import statistics
@@ -88,7 +88,7 @@ def headline(part: Result) -> Blocks:
                  Torc acknowledges a write when a majority has it, while the peer replicates asynchronously and can lose
                  acknowledged writes in a failover. `GET` and `SET` go to each key's leader. `MSET` goes to one node, and is a
                  transaction across partitions, except **as one Redis**: with
-                 [`redis-mode standalone`](one-redis.md), a database is one partition. There are 100,000 keys."""),
+                 [`redis-mode standalone`](../one-redis.md), a database is one partition. There are 100,000 keys."""),
             *like_with_like(part)]
 
 
@@ -164,7 +164,7 @@ def export(part: Result) -> Blocks:
 
 
 def replication(part: Result) -> Blocks:
-    return [text(f"""Three nodes run in each [`redis-mode`](one-redis.md). Clients write 100 bytes to {part['keys']:,} keys through one
+    return [text(f"""Three nodes run in each [`redis-mode`](../one-redis.md). Clients write 100 bytes to {part['keys']:,} keys through one
                  node, which in `standalone` is the leader. The peer is a primary with two asynchronous replicas and
                  `appendfsync always`."""),
             *costs(part, others_to_last(part))]
@@ -172,7 +172,7 @@ def replication(part: Result) -> Blocks:
 
 def transactions(part: Result) -> Blocks:
     first, *variants, peer = part["cases"][0]["rounds"]
-    return [text(f"""Three nodes have default settings, [64 partitions](operations/size.md#choose-the-number-of-partitions), or
+    return [text(f"""Three nodes have default settings, [64 partitions](../operations/size.md#choose-the-number-of-partitions), or
                  [one leader](membership.md#one-leading-node) for all partitions. The keyspace has `ATOMIC yes` and up to
                  {part['keys']:,} values of 100 bytes. Unlike in the headline, a `SET` may be forwarded, since
                  all clients connect to one node: the leader, if there is only one. The peer is a
@@ -197,7 +197,7 @@ def other_loads(part: Result) -> Blocks:
 
 def three_nodes(part: Result) -> Blocks:
     return [text("""A write is acknowledged when two of three nodes have synced it (`fsync always`). The columns are a strong
-                 keyspace, a [quorum keyspace](develop/quorum.md), Torc's [etcd API](develop/etcd.md) and etcd. Except in the quorum
+                 keyspace, a [quorum keyspace](../develop/quorum.md), Torc's [etcd API](../develop/etcd.md) and etcd. Except in the quorum
                  keyspace, reads are linearizable and clients connect to the leaders; going through another node adds a hop. The last
                  two are loaded through etcd's Go client (`bench/etcd/load.go`), which needs more CPU than `torc bench`."""),
             *comparison(part, ratios=others_to_last(part))]
@@ -310,14 +310,14 @@ def similar_jobs(part: Result) -> Blocks:
 
 
 def cluster_queues(part: Result) -> Blocks:
-    return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](develop/queues.md) and in a
+    return [text("""The same jobs run on three nodes with `fsync always`, in a database of [one partition](../develop/queues.md) and in a
                  default one. All clients connect to one node, which need not be the leader. The peer is a single server with
                  `appendfsync always`. The logged bytes are those of one node."""),
             *jobs(part)]
 
 
 def one_redis(part: Result) -> Blocks:
-    return [text(f"""Three nodes have [`redis-mode standalone`](one-redis.md). Clients connect to the master that
+    return [text(f"""Three nodes have [`redis-mode standalone`](../one-redis.md). Clients connect to the master that
                  `SENTINEL` names, and write 100 bytes to {part['keys']:,} keys. The script calls `SET` and `INCR`. The peer is a primary
                  with two replicas and `appendfsync always`; unlike Torc, it replies without waiting for a replica. On two cores a node has one shard. With more, most requests pass between threads,
                  and cost more. `GET`, `SET` and `MSET` are in the [headline](#headline)."""),
@@ -345,7 +345,7 @@ def move(part: Result) -> Blocks:
             ("importer's peak memory, caught up / at the end", "{0:.0f} / {1:.0f} MiB"), ("**the writers' pause**", "**{pause_s:.2f} s**"),
             (f"then releasing {part['ttl_keys']:,} TTLs", "{release_s:.1f} s"), ("`--verify`", "{equal_keys:,} equal keys in {verify_s:.0f} s")]
     return [text(f"""A Redis takes `SET`s of 100 bytes and up to {part['jobs_per_s']} jobs of BullMQ a second, while
-                 [`torc import --follow`](moving.md#2-bring-the-data) moves it to three nodes on the same machine. The writers stop
+                 [`torc import --follow`](../moving.md#2-bring-the-data) moves it to three nodes on the same machine. The writers stop
                  {part['steady_s']:.0f} s after it has caught up. Their pause lasts until it says `ready`, and excludes their own start."""),
             table(["Measurement", *part["modes"]],
                   ([title, *(form.format(one["early_bytes"] / MIB, one["late_bytes"] / MIB, **one) for one in part["modes"].values())]
@@ -369,7 +369,7 @@ def move_cluster(part: Result) -> Blocks:
 
 
 def siblings(part: Result) -> Blocks:
-    return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](develop/quorum.md#keep-both-values) and a plain one, each with
+    return [text(f"""Three nodes with default settings have a quorum keyspace with [siblings](../develop/quorum.md#keep-both-values) and a plain one, each with
                  {part['keys']:,} values of 100 bytes. A round reads or replaces each value once, without conflicts.
                  {part['clients']} clients of `bench/siblings.py` use all nodes, at depth {part['depth']}."""),
             *comparison(part, None)]
@@ -637,7 +637,7 @@ def readme(benchmarks: str, earlier: str) -> str:
     waits = ", except with `WAITAOF`" if "WAITAOF" in rates else ""
     cores = re.findall(r"Machine:\s(\d+)", top + section)[-1]
     blocks = [table(["Load", "Peer", "Throughput, Torc÷peer (range)"], rows, labels=2),
-              text(f"""In [these benchmarks](docs/BENCHMARKS.md), 50 clients and all servers share {cores} cores, and files are in the page
+              text(f"""In [these benchmarks](docs/reference/BENCHMARKS.md), 50 clients and all servers share {cores} cores, and files are in the page
                    cache. On three nodes the peer above replicates asynchronously{waits}; etcd is the peer with Torc's guarantees."""),
-              *(block.replace("](#", "](docs/BENCHMARKS.md#") for block in quotes)]
+              *(block.replace("](#", "](docs/reference/BENCHMARKS.md#") for block in quotes)]
     return "\n\n".join([earlier.partition(README_BEGIN)[0] + README_BEGIN, *blocks, README_END + earlier.partition(README_END)[2]])

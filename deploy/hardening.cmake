@@ -1,5 +1,5 @@
 # Debian's hardening flags (dpkg-buildflags), for every build, so that the tests run what is released.
-# docs/server.md says why the stack protector is not among them.
+# docs/reference/server.md says why the stack protector is not among them.
 add_compile_options(-Wformat-security -fstack-clash-protection)
 add_link_options(-Wl,-z,relro,-z,now)
 

@@ -237,11 +237,11 @@ static void print_torc(struct buffer *out)
                            " is `torc` without a command.\n");
     append_options(out, OPTIONS_GENERAL, "General");
     append_options(out, OPTIONS_FILES, "[Import and export](import.md)");
-    append_options(out, OPTIONS_WATCH, "[Watch](develop/events.md)");
+    append_options(out, OPTIONS_WATCH, "[Watch](../develop/events.md)");
     append_options(out, OPTIONS_CLUSTER,
-                   "[Cluster](operations/cluster.md) and [etcd](develop/etcd.md)");
+                   "[Cluster](../operations/cluster.md) and [etcd](../develop/etcd.md)");
     append_options(out, OPTIONS_BENCH, "[Bench](#measure-a-server)");
-    append_options(out, OPTIONS_BACKUP, "[Backup](operations/backup.md)");
+    append_options(out, OPTIONS_BACKUP, "[Backup](../operations/backup.md)");
 }
 
 /* --- messages between nodes, for src/common/wire/README.md --- */
@@ -320,7 +320,8 @@ static void print_features(struct buffer *out)
     buffer_append_str(
         out,
         "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
-        "Features decide whether you can [roll back an upgrade](operations/upgrade.md#roll-back).\n"
+        "Features decide whether you can [roll back an "
+        "upgrade](../operations/upgrade.md#roll-back).\n"
         "`Since` is the first [release](releases.md) that knows the feature.\n\n"
         "## Features that prevent a rollback\n\n"
         "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
@@ -355,7 +356,7 @@ static void print_metrics(struct buffer *out)
     append_title(out, "Metrics", "src/runtime/run/http/metrics.def");
     buffer_append_str(out,
                       "Each node serves these metrics at `/metrics`. "
-                      "[Monitoring](operations/monitoring.md) shows how to scrape them.\n\n"
+                      "[Monitoring](../operations/monitoring.md) shows how to scrape them.\n\n"
                       "Every node reports its own view of cluster-wide values such as "
                       "`torc_partitions_unserved`, so take their maximum, not their sum.\n"
                       "Counters start at 0 when a node starts, and after `CONFIG RESETSTAT`.\n");

@@ -1,4 +1,4 @@
-"""The allowed deviations from Redis: test/diff/deviations.toml, and docs/deviations.md made from it.
+"""The allowed deviations from Redis: test/diff/deviations.toml, and docs/reference/deviations.md made from it.
 
 An entry allows a difference only when its patterns match the command, Redis' reply and Torc's reply. An
 entry that no script of a whole run needed is out of date, and the suite fails for it.
@@ -14,7 +14,7 @@ import normalise
 
 TABLE = os.path.join(names.ROOT, "test", "diff", "deviations.toml")
 PEERS = os.path.join(names.ROOT, "test", "diff", "current", "peers.toml")
-DOC = os.path.join(names.ROOT, "docs", "deviations.md")
+DOC = os.path.join(names.ROOT, "docs", "reference", "deviations.md")
 
 HEAD = """# Differences from Redis
 
@@ -29,7 +29,7 @@ differences are the most likely to break a program:
   [`ATOMIC`](keyspaces.md#atomic-mget-exists-and-del). Pipelined commands on different keys
   [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
 - **Failover.** A write can get [`-UNCERTAIN`](guarantees.md#what-an-error-means): it may or may not have been applied.
-- **Eviction and expiry.** With persistence only a keyspace's [size limit](develop/cache.md) evicts keys, and a key that is only on disk sends no `expired` event.
+- **Eviction and expiry.** With persistence only a keyspace's [size limit](../develop/cache.md) evicts keys, and a key that is only on disk sends no `expired` event.
 
 Some output varies by nature and may also differ: the order of `KEYS`, `SCAN`, sets and large hashes, fields of `INFO`, `COMMAND` and
 `CLIENT LIST` that no tool reads, `DUMP` payloads, sizes in `MEMORY`, process ids, times, and error messages that name

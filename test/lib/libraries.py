@@ -1,4 +1,4 @@
-"""The list of third-party Redis libraries and the programs that test them. Also generates docs/libraries.md."""
+"""The list of third-party Redis libraries and the programs that test them. Also generates docs/reference/libraries.md."""
 
 import collections
 import json
@@ -9,7 +9,7 @@ import subprocess
 import names
 from programs import CLIENTS
 
-DOC = os.path.join(names.ROOT, "docs", "libraries.md")
+DOC = os.path.join(names.ROOT, "docs", "reference", "libraries.md")
 OWN = "libraries"  # the folder of test/client with a program for each kind of library
 
 # `name` is "library" or "library: part". `program` is the test program below test/client. `package` is the Debian package, or empty for
@@ -106,7 +106,7 @@ ALONE = {"Flask-Limiter: reset()"}
 HEAD = """# Libraries on top of Redis
 
 These %d libraries run unchanged on a single node and on a cluster of three nodes. Many of the npm libraries are also tested with
-cluster clients. [Queues](develop/queues.md) has the settings for job queues. Each is listed with the version tested.
+cluster clients. [Queues](../develop/queues.md) has the settings for job queues. Each is listed with the version tested.
 
 | Purpose | From npm | From Debian |
 |---|---|---|
@@ -146,7 +146,7 @@ def listed(libraries):
 
 
 def document():
-    """Returns the text of docs/libraries.md: a row per purpose, then the parts that don't work with spread keys."""
+    """Returns the text of docs/reference/libraries.md: a row per purpose, then the parts that don't work with spread keys."""
     firsts = {whole(library): library for library in reversed(LIBRARIES)}.values()
     text = HEAD % len(firsts)
     for kind in sorted({library.kind for library in firsts}):
