@@ -92,6 +92,21 @@ static bool is_own(const struct entry *e)
     return e->since[0] == '0' && strstr(e->name, "sentinel|") == NULL;
 }
 
+/* Commands that only nodes and torc's verbs send. BACKUP REPORT is also for operators. */
+static bool is_internal(const struct entry *e)
+{
+    static const char *const names[] = {
+        "hpurge",     "restorerows",        "backup|begin",   "backup|read",
+        "backup|end", "backup|endsessions", "backup|cluster", "backup|users",
+        "etcd|read",  "etcd|write",         "etcd|free",      "etcd|events",
+        "etcd|due",   "etcd|upkeep",
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+        if (strcmp(e->name, names[i]) == 0)
+            return true;
+    return false;
+}
+
 static void append_command(struct buffer *out, const struct entry *e, bool syntax_only)
 {
     buffer_append_str(out, "- `");
@@ -117,7 +132,7 @@ static void append_groups(struct buffer *out, bool own)
         bool titled = false;
         for (size_t i = 0; i < ARRAY_SIZE(entries); i++) {
             const struct entry *e = &entries[i];
-            if (e->group != groups[g].group || is_own(e) != own || e->container ||
+            if (e->group != groups[g].group || is_own(e) != own || e->container || is_internal(e) ||
                 strstr(e->name, "|help") != NULL)
                 continue;
             if (!titled)
@@ -133,6 +148,13 @@ static void print_commands(struct buffer *out)
     append_groups(out, true);
     buffer_append_str(out, "\n## Redis' commands\n");
     append_groups(out, false);
+    buffer_append_str(out,
+                      "\n## Internal commands\n\n"
+                      "Nodes, the etcd port and the verbs of `torc` send these. You may see them "
+                      "in logs and statistics, or need to allow them in an ACL rule.\n\n");
+    for (size_t i = 0; i < ARRAY_SIZE(entries); i++)
+        if (is_internal(&entries[i]))
+            append_command(out, &entries[i], false);
     buffer_append_u8(out, '\n');
 }
 
@@ -223,7 +245,9 @@ static void print_torc(struct buffer *out)
     append_title(out, "The `torc` tool", "src/tool/cli/verbs.def and src/tool/client/options.def");
     buffer_append_str(
         out, "`torc [options] command [argument ...]` sends one [command](commands.md) to "
-             "a server, or runs one of the verbs below.\n"
+             "a server, or runs one of the verbs below.\n\n"
+             "```console\n$ torc -h 127.0.0.1:7400 set planet mars\nOK\n"
+             "$ echo 'get planet' | torc -h 127.0.0.1:7400\n\"mars\"\n```\n\n"
              "Without a command, `torc` reads commands at a prompt or from a pipe.\n"
              "`torc VERB --help` shows one verb's options, an example and its exit codes.\n\n"
              "An argument `-` is read from standard input, except as the start of a "
@@ -322,7 +346,13 @@ static void print_features(struct buffer *out)
         "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
         "Features decide whether you can [roll back an "
         "upgrade](../operations/upgrade.md#roll-back).\n"
-        "`Since` is the first [release](releases.md) that knows the feature.\n\n"
+        "For example, the first keyspace with a size limit switches on feature 46, and the status "
+        "then lists it:\n\n"
+        "```console\n$ torc KEYSPACE CREATE thumbnails MAXSIZE 1gb\nOK\n"
+        "$ torc status --json\n{...\"features\":[...,46...],\"partitions\":...}\n```\n\n"
+        "`Since` is the first release that knows the feature. "
+        "[Releases](releases.md#while-older-builds-run) says what else differs while a cluster has "
+        "older members.\n\n"
         "## Features that prevent a rollback\n\n"
         "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
         "member must know the feature first.\n"
@@ -354,12 +384,15 @@ static void print_metrics(struct buffer *out)
 #include "run/http/metrics.def"
     };
     append_title(out, "Metrics", "src/runtime/run/http/metrics.def");
-    buffer_append_str(out,
-                      "Each node serves these metrics at `/metrics`. "
-                      "[Monitoring](../operations/monitoring.md) shows how to scrape them.\n\n"
-                      "Every node reports its own view of cluster-wide values such as "
-                      "`torc_partitions_unserved`, so take their maximum, not their sum.\n"
-                      "Counters start at 0 when a node starts, and after `CONFIG RESETSTAT`.\n");
+    buffer_append_str(
+        out,
+        "A node with `http-address` serves these metrics at `/metrics`, in Prometheus' format:\n\n"
+        "```console\n$ curl -s http://127.0.0.1:7402/metrics | grep '^torc_ready'\n"
+        "torc_ready 1\n```\n\n"
+        "[Monitoring](../operations/monitoring.md) shows how to scrape them.\n\n"
+        "Every node reports its own view of cluster-wide values such as "
+        "`torc_partitions_unserved`, so take their maximum, not their sum.\n"
+        "Counters start at 0 when a node starts, and after `CONFIG RESETSTAT`.\n");
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         if (rows[i][1] == NULL) {
             buffer_printf(out,

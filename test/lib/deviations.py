@@ -18,8 +18,17 @@ DOC = os.path.join(names.ROOT, "docs", "reference", "deviations.md")
 
 HEAD = """# Differences from Redis
 
-Torc's [commands](commands.md) reply as in Redis 7.0, or [as in 7.4](redis-versions.md), byte for byte, except as listed here. These
-differences are the most likely to break a program:
+Torc's [commands](commands.md) reply as in Redis 7.0, or [as in 7.4](redis-versions.md), byte for byte, except as listed here.
+That includes error messages:
+
+```console
+$ torc SET colour blue
+OK
+$ torc INCR colour
+(error) ERR value is not an integer or out of range
+```
+
+These differences are the most likely to break a program:
 
 - **Missing features.** Modules, Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) and its debugging (`SCRIPT DEBUG`, `PFDEBUG`) get an error.
 - **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB,

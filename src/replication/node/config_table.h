@@ -93,8 +93,8 @@
       "found one another (at most 5); 0: join an existing cluster, or be a single node")           \
     X(ENUM, mode, "mode", NULL, "strong", 0, 0, "strong|quorum", START,                            \
       "for new nodes that bootstrap a cluster (expect): the mode of keyspaces 0 to 15. quorum: "   \
-      "without leaders, and writes go on while nodes are down; implied by read-quorum and "        \
-      "write-quorum")                                                                              \
+      "without leaders, and writes go on while nodes are down; at bootstrap, read-quorum or "      \
+      "write-quorum implies it. A node that joins a cluster can't change the mode")                \
     X(INT, replicas, "replicas", NULL, "0", 0, 7, NULL, START,                                     \
       "for new nodes that bootstrap a cluster: replicas of each key in keyspaces 0 to 15; "        \
       "0: 3")                                                                                      \
@@ -231,7 +231,7 @@
       "writes it; empty: none")                                                                    \
     X(BOOL, emergency_login, "emergency-login", NULL, "no", 0, 0, NULL, START,                     \
       "for when no user can change users: a client on this machine that knows the setting "        \
-      "password may log in as default with all rights, whatever the ACL rules say")                \
+      "password may log in as default with all permissions, whatever the ACL rules say")           \
     X(TEXT, disabled_commands, "disabled-commands", NULL, "", 0, 2000, NULL, START,                \
       "commands that clients and scripts can't use at this node, separated by spaces; "            \
       "rename-command in a redis.conf adds one")                                                   \
@@ -253,8 +253,8 @@
       "refuse audited logins and commands while the audit log can't be written, "                  \
       "instead of leaving lines out")                                                              \
     X(SECONDS, acl_stale_max, "acl-stale-max", NULL, "0", 0, INT32_MAX, NULL, LIVE,                \
-      "in a cluster: refuse commands of users without all rights once this node may have missed "  \
-      "changes to users for this long; 0: only AT LOCAL, after 60 s")                              \
+      "in a cluster: refuse commands of users without all permissions once this node may have "    \
+      "missed changes to users for this long; 0: only AT LOCAL, after 60 s")                       \
     X(MILLIS, script_time_max, "script-time-max", "busy-reply-threshold", "5000", 1, 60000, NULL,  \
       LIVE, "a script that runs for longer is ended, and has no effect")                           \
     X(BYTES, script_memory_max, "script-memory-max", NULL, "256mb", 16 << 20, INT64_MAX, NULL,     \
