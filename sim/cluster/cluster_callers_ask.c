@@ -61,7 +61,7 @@ static bool writes(const struct sim_caller *a)
 }
 
 /* Faults step wall clocks for good. Then the cluster may have no common time, and may refuse every
- * session as too old or as begun in the future (docs/connections.md). */
+ * session as too old or as begun in the future (docs/reference/connections.md). */
 static bool clocks_apart(const struct cluster_sim *s)
 {
     uint64_t first_ms = UINT64_MAX, last_ms = 0;

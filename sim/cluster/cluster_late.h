@@ -7,8 +7,8 @@
  *        stalled   the node's wall clock is stepped, and its links deliver nothing for a while
  *        rebooted  the links stall, and the machine of another node reboots meanwhile
  *        paused    the node is paused, and its clients close their connections
- *   3. after the time given in docs/guarantees.md, another node (the witness) sets all keys to
- *      "new"
+ *   3. after the time given in docs/reference/guarantees.md, another node (the witness) sets all
+ *      keys to "new"
  *   4. the links deliver the delayed messages, or the node resumes
  *
  * Failure: `late`, when a key shows "old" after that. */

@@ -1,6 +1,6 @@
 /* Helpers for drills: scripted runs on four whole nodes with a keyspace of MODE quorum that has
  * three replicas. A drill arranges one situation that random faults hardly ever produce, and
- * compares each reply with the only one that docs/guarantees.md allows.
+ * compares each reply with the only one that docs/reference/guarantees.md allows.
  *
  * The seed decides clocks, delays, the partition and which node has which role. Clocks differ by
  * less than max-clock-skew, and the network loses nothing unless a drill cuts it.

@@ -1,5 +1,5 @@
-/* Drills for what docs/guarantees.md promises of levels, splits, errors, scans and flushes in
- * keyspaces of MODE quorum. */
+/* Drills for what docs/reference/guarantees.md promises of levels, splits, errors, scans and
+ * flushes in keyspaces of MODE quorum. */
 #include <string.h>
 
 #include "sim/cluster/drills.h"

@@ -1,5 +1,5 @@
-/* Drills for the session guarantees (docs/guarantees.md): read your writes, monotonic reads,
- * monotonic writes and writes follow reads. They run at level one, and switch replicas
+/* Drills for the session guarantees (docs/reference/guarantees.md): read your writes, monotonic
+ * reads, monotonic writes and writes follow reads. They run at level one, and switch replicas
  * mid-session. */
 #include <stdlib.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* The guarantee of quorum keyspaces while one node at a time is killed, loses power, stalls or is
  * cut off: a read returns the last acknowledged write, or an unacknowledged one. The latter may
- * take effect late, since its node's clock may be ahead (docs/guarantees.md). */
+ * take effect late, since its node's clock may be ahead (docs/reference/guarantees.md). */
 #include "reach_rig.h"
 
 #define KEYS  12

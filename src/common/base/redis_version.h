@@ -1,5 +1,5 @@
 /* The versions of Redis that Torc can present itself as, by the setting redis-version. Clients
- * choose their commands by the version. docs/redis-versions.md lists what depends on it. */
+ * choose their commands by the version. docs/reference/redis-versions.md lists its effects. */
 #pragma once
 
 #include <stdbool.h>

@@ -204,4 +204,4 @@ void config_sizes_memory(const struct settings *s, const struct config_machine *
                          struct config_sizes *sizes);
 
 void config_help(struct buffer *out);     /* the options, for `torcd --help` */
-void config_markdown(struct buffer *out); /* docs/settings.md */
+void config_markdown(struct buffer *out); /* docs/reference/settings.md */

@@ -125,7 +125,7 @@ int config_check(const struct settings *s, char error[CONFIG_ERROR_BYTES])
 #define HELP_COLUMNS 80
 #define HELP_INDENT  6
 
-/* The sections of `torcd --help` and docs/settings.md. Each setting is in exactly one. */
+/* The sections of `torcd --help` and docs/reference/settings.md. Each setting is in just one. */
 static const struct topic {
     const char *title, *names;
     const char *shared_help; /* NULL: each setting is described by itself */

@@ -1,5 +1,5 @@
 /* The settings, one row each: torc.conf, the flags, the environment, CONFIG GET/SET, `torcd --help`
- * and docs/settings.md all come from here.
+ * and docs/reference/settings.md all come from here.
  *
  * X(kind, field, name, alias, default, min, max, choices, when, help)
  *   kind     BOOL, INT, BYTES, SECONDS, MILLIS (a bare number counts in that unit), ENUM, TEXT,

@@ -239,7 +239,7 @@ bool relay_txns_attempt(struct relay *y)
 {
     struct relay_txns *t = y->txns;
     struct session *s = y->gather.session;
-    bool keeps_deadline = t->end > 0 && request_count(t) == 1; /* see docs/guarantees.md */
+    bool keeps_deadline = t->end > 0 && request_count(t) == 1; /* docs/reference/guarantees.md */
     if (!keeps_deadline)
         y->begin_us = front_now_us(s->front);
     const char *refusal = t->end > 0 ? late_refusal(t, s) : NULL;

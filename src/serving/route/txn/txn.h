@@ -73,8 +73,8 @@ void txn_set_tentative(struct txn *t, bool reads);
 /* The time of reruns moves its deadline, but not beyond the earliest time given here: then the
  * sender of a request gives up. */
 void txn_set_last_us(struct txn *t, uint64_t last_us);
-/* No COMMIT starts later than cluster-timeout after its first deadline (docs/guarantees.md). This
- * applies the same bound to the deadline of a request that has waited for the transaction. */
+/* A COMMIT starts at most cluster-timeout after its first deadline (docs/reference/guarantees.md).
+ * This applies that bound to the deadline of a request that has waited for the transaction. */
 void txn_limit_commit(struct txn *t, uint64_t due_us);
 /* When it meets a lock of another transaction, it ends with TXN_CONTENDED. */
 void txn_set_contends(struct txn *t);

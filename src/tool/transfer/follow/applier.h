@@ -1,9 +1,9 @@
 /* Applies writes to Torc in order and exactly once, also through a failover.
  *
  * Writes are collected in units, which stay whole. A batch of units is one numbered transaction
- * (docs/connections.md), which is resent until it is answered. Only one is under way, so Torc
- * always holds a state that the source once had. A batch that Torc refuses is halved, until it fits
- * or the refused unit is found.
+ * (docs/reference/connections.md), which is resent until it is answered. Only one is under way, so
+ * Torc always holds a state that the source once had. A batch that Torc refuses is halved, until it
+ * fits or the refused unit is found.
  *
  * A cluster's transaction can't hold a flush, SWAPDB or FUNCTION. These are sent alone, which
  * splits their unit. */
