@@ -54,6 +54,8 @@ test-core: SUITES = unit released_suites cluster_upgrade crash heal memory
 test-core: export UNTIMED = 1
 test-ecosystem: TIERS = ecosystem
 test-all soak: TIERS = $(if $(SUITES),$(tiers_of_suites),quick faults ecosystem)
+# The figure is stated once, in the README's line for `make test`.
+test_duration = $(shell sed -n 's/^make test .*: //p' README.md)
 # Only some suites run released or sanitized builds, or a current Redis or Valkey. The quick tier needs none of these.
 suites_with = $(shell grep -lsE '$(1)' $(addprefix test/suites/,$(or $(SUITES),*)))
 
@@ -75,12 +77,13 @@ all: configure
 	cmake --build $(BUILD)
 
 .PHONY: test test-core test-faults test-ecosystem test-all
-test: ## unit tests, the simulator, real servers and clusters; minutes, no root (SUITES="unit cli" picks some)
+test: ## unit tests, the simulator, real servers and clusters; no root (SUITES="unit cli" picks some)
 test-core: ## the part of the faults tier that CI runs: upgrades, crashes, healing, memory
 test-faults: ## real processes under faults, what is timed, and upgrades from releases; much of it needs root
 test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 2 GB
 test-all: ## the three tiers
 test test-core test-faults test-ecosystem test-all:
+	$(if $(SUITES),,$(if $(filter test,$@),@echo "make test: takes $(test_duration)"))
 	$(prepare_tiers)
 	TORC_BUILD=$(BUILD) test/run $(TIERS:%=--tier %) $(SUITES)
 
