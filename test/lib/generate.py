@@ -1,8 +1,8 @@
 """Random command sequences for the differential test, all from one seed.
 
-Seven profiles: `sane` mostly makes valid commands over few keys, so that state builds up; `wild` throws
+Eight profiles: `sane` mostly makes valid commands over few keys, so that state builds up; `wild` throws
 options and numbers together without sense, to compare which error wins; `collections` works on hashes, lists, sets
-and sorted sets, `streams` and `stream_deletes` on streams, `extras` has GEO commands, SORT and HyperLogLogs, and `scripts` mixes commands with
+and sorted sets, `streams`, `stream_deletes` and `stream_trims` on streams, `extras` has GEO commands, SORT and HyperLogLogs, and `scripts` mixes commands with
 scripts and functions that use undeclared keys.
 Times to live are either in the far future or in the past: nothing expires while a run compares.
 """
@@ -72,7 +72,8 @@ class Generator:
         self.count = count
         self.random = random.Random(seed)
         self.stream_commands = StreamCommands(self.random)
-        self.delete_commands = StreamDeletes(self.random)
+        self.delete_commands = StreamDeletes(self.random, maxlen_acked=False)
+        self.trim_commands = StreamDeletes(self.random, maxlen_acked=True)
         self.extra_commands = ExtraCommands(self.random)
         self.in_multi = {1: False, 2: False, 3: False}
         self.makers = [(weight, getattr(self, name)) for name, weight in SANE.items()]
@@ -209,6 +210,9 @@ class Generator:
 
     def stream_deletes(self, _):
         return self.delete_commands.next(), None, None
+
+    def stream_trims(self, _):
+        return self.trim_commands.next(), None, None
 
     def streams(self, _):
         return self.stream_commands.next(), None, None

@@ -106,11 +106,15 @@ class StreamCommands:
 
 
 class StreamDeletes(StreamCommands):
-    """The profile `stream_deletes`: workers of a queue that use the deletes of Redis 8."""
+    """The profiles `stream_deletes` and `stream_trims`: workers of a queue that use the deletes of Redis 8.
 
-    def __init__(self, rng):
+    Only the second has MAXLEN with ACKED, whose result in Redis depends on the size of its nodes."""
+
+    def __init__(self, rng, maxlen_acked):
         super().__init__(rng)
-        self.makers = [self.add] * 8 + [self.read_group, self.ack, self.delete] * 3 + [self.group, self.trim, self.range, self.pending]
+        self.maxlen_acked = maxlen_acked
+        self.makers = [self.add] * 8 + [self.read_group, self.ack, self.delete] * 3 + [
+            self.group, self.trim, self.range, self.pending, self.claim, self.autoclaim, self.info]
 
     def key(self):
         return KEYS[0]
@@ -119,7 +123,10 @@ class StreamDeletes(StreamCommands):
         return self.one("", "KEEPREF", "DELREF", "DELREF", *["ACKED"] * 8)
 
     def threshold(self):
-        return "%s %s" % (super().threshold(), self.refs())
+        threshold, refs = super().threshold(), self.refs()
+        if threshold.startswith("MAXLEN") and refs == "ACKED" and not self.maxlen_acked:
+            threshold = "MINID " + self.id()
+        return "%s %s" % (threshold, refs)
 
     def trim(self):
         return "XTRIM %s %s" % (self.key(), self.threshold())

@@ -11,8 +11,8 @@
 #define WAITS_MAX 16
 /* XREADGROUP descends three times in turn: to its group, to the entries, to the pending ones. */
 #define STREAM_WAITS_MAX 32
-/* A trim by DELREF descends four times: to the groups, to both ends of their pending entries, to
- * those between, and to their owners. */
+/* A trim by DELREF descends four times, and each descent needs the result of the one before: to the
+ * groups, to both ends of their pending entries, to those between, and to their owners. */
 #define DELREF_WAITS_MAX (STREAM_WAITS_MAX * 4 / 3)
 
 /* "*" expands to about 40 members from all over a collection, each twice. "**" expands to pairs of
@@ -212,6 +212,8 @@ static void fill_for(const char *sample)
         fill_weights();
     if (strstr(sample, " FIELDS ") != NULL)
         fill("HSETEX h EXAT 8000000000 FIELDS 150", 2, " m%u %u");
+    if (strstr(sample, " ACKED") != NULL) /* so that a trim leaves holes in every leaf */
+        fill("XACK x g", 3, " %u");
 }
 
 /* Returns how often the command waited for the disk. */
