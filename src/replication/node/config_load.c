@@ -173,8 +173,8 @@ static int check_no_tcp(const struct settings *s, char error[CONFIG_ERROR_BYTES]
 {
     if (s->unixsocket[0] == '\0')
         config_error(error,
-                     "%.400s: with port 0 Redis serves only its Unix socket, and there is no "
-                     "unixsocket: set it, or choose a port",
+                     "%.400s: with port 0 Redis serves only its Unix socket, and Torc has none: "
+                     "choose a port",
                      s->file != NULL ? s->file : "flag --include");
     else if (s->join[0] != '\0' || s->expect > 0 || s->found_anew)
         config_error(

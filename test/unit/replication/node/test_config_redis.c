@@ -131,7 +131,7 @@ static void test_what_would_harm_is_refused_without_a_password(void **state)
         {"tls-cert-file c\ntls-auth-clients yes", "needs tls-ca-cert-file"},
         {TLS "tls-port 1", "redis.conf:3: Torc has one port"},
         {"lua-time-limit soon", "redis.conf:1: lua-time-limit: bad value"},
-        {"port 0", "choose a port"},
+        {"port 0", "Redis serves only its Unix socket, and Torc has none: choose a port"},
         {"requirpass SSS", "did you mean 'requirepass'?"},
         {"requirepass SSS SSS", "takes one value"},
         {"requirepass \"SSS", "quote is not closed"},
