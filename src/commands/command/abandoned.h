@@ -10,8 +10,9 @@
  *   other node takes writes in its place, and a client that does not wait would see no error.
  *
  * All further commands of such a session get an error (admit.c): a client that closed only its
- * sending side still reads. A client that sends and closes at once loses nothing on a node that
- * does not stall, however long its pipeline takes.
+ * sending side still reads. On a node that does not stall, such a client loses nothing, however
+ * long its pipeline takes. A client that closes both sides loses the commands that have not begun
+ * when a reply can't be sent: its connection is closed then.
  *
  * Not guaranteed: anything about a close that has not reached this machine, or about a command that
  * had been admitted when the stall began. */

@@ -1,5 +1,5 @@
-/* Whether a session may be closed without a loss when its client has gone. A client that sends
- * writes and closes at once gets them carried out, also behind a long read. */
+/* Whether a session may be closed without a loss when its client has gone. One that has received
+ * writes stays until a reply can't be sent, also if they are behind a long read. */
 #pragma once
 
 #include <stdbool.h>

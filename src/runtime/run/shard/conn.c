@@ -572,13 +572,23 @@ static void socket_options(const struct settings *s, int fd)
     setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &probes, sizeof(probes));
 }
 
+static int socket_option(int fd, int name)
+{
+    int value = 0;
+    return getsockopt(fd, SOL_SOCKET, name, &value, &(socklen_t){sizeof(value)}) == 0 ? value : 0;
+}
+
 /* Replies that wait in a socket count towards the container's limit, but not towards
  * client-output-memory. Bytes in flight are not limited, so a distant client is not slowed. */
 static void limit_unsent(const struct node *node, int fd)
 {
     uint64_t bytes = metrics_read(&node->large.machine_bytes) / UNSENT_PART;
-    if (bytes < UNSENT_BYTES_MAX)
+    if (bytes == 0 || bytes >= UNSENT_BYTES_MAX)
+        return;
+    if (socket_option(fd, SO_DOMAIN) != AF_UNIX)
         setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){(int)bytes}, sizeof(int));
+    else if ((int)bytes < socket_option(fd, SO_SNDBUF)) /* the kernel doubles what is set */
+        setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &(int){(int)bytes / 2}, sizeof(int));
 }
 
 static const char too_many[] = "-ERR max number of clients reached\r\n";
