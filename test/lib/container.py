@@ -80,14 +80,21 @@ class Limit:
         server.wrap += self.wrap
         self._servers.append(server)
 
-    def change(self, limit_bytes):
-        """Shows running servers another limit. They are held to it once they are within it, as with memory.high before memory.max."""
-        self.bytes = max(self.bytes, limit_bytes)
+    def show(self, limit_bytes):
+        """Shows running servers another limit, without holding them to it. Returns the files that have it."""
+        files = []
         for server in self._servers:
             groups = pathlib.Path("/proc/%d/root/sys/fs/cgroup" % server.process.pid)
             for name in "memory.max", "memory/memory.limit_in_bytes":
                 (groups / "new").write_text("%d\n" % limit_bytes)
-                (groups / "new").replace(groups / name)
+                os.utime(groups / "new", (0, 0))  # so the time of access tells whether it was read
+                files.append((groups / "new").replace(groups / name))
+        return files
+
+    def change(self, limit_bytes):
+        """Servers are held to the new limit once they are within it, as with memory.high before memory.max."""
+        self.bytes = max(self.bytes, limit_bytes)
+        self.show(limit_bytes)
         wait_for("the new limit in INFO", lambda: all(int(server.figures("memory")["total_system_memory"]) == limit_bytes for server in self._servers))
         wait_for("the servers to shrink", lambda: self.take_peak_bytes() <= limit_bytes)
         self.bytes = limit_bytes

@@ -12,6 +12,7 @@
 #include "run/server_private.h"
 
 #define PROBE_EVERY_MS   1000
+#define DRIFT_PART       64 /* of the machine: a smaller change of its memory is ignored */
 #define LOAD_PART        16 /* of the machine: what a turn of all shards may load beyond the cache */
 #define LONG_ROWS_PART   8  /* of the machine: the input rows of a compaction */
 #define UNUSED_HEAP_PART 32 /* trim the heap once this part of the memory is unused */
@@ -216,6 +217,13 @@ static void hold_all(struct env_task *task, struct shard *home)
     shard_acquire(home, &m->hold, UINT64_MAX >> (64 - home->node->shards));
 }
 
+/* A balloon driver moves MemTotal in small steps, and each resize pauses all shards. */
+static bool has_changed(const struct server_memory *m)
+{
+    uint64_t drift = m->machine_bytes / DRIFT_PART;
+    return m->probed_bytes > m->machine_bytes + drift || m->probed_bytes < m->machine_bytes - drift;
+}
+
 void server_memory_follow(struct server *server, uint64_t now_ms)
 {
     struct server_memory *m = &server->memory;
@@ -223,7 +231,7 @@ void server_memory_follow(struct server *server, uint64_t now_ms)
         return;
     m->probe_ms = now_ms + PROBE_EVERY_MS;
     m->probed_bytes = machine_memory_bytes();
-    if (m->probed_bytes == 0 || m->probed_bytes == m->machine_bytes)
+    if (m->probed_bytes == 0 || !has_changed(m))
         return;
     atomic_store(&m->resizing, true);
     m->task = (struct env_task){.run = hold_all};
