@@ -224,6 +224,56 @@ static void test_memory_that_was_given_back_stays_free(void **state)
     model_free(m);
 }
 
+#define CHUNKS_MAX 128
+
+struct chunks_seen {
+    uintptr_t numbers[CHUNKS_MAX];
+    unsigned count;
+};
+
+static void note_chunk_of(struct model *m, uint32_t i, struct chunks_seen *seen)
+{
+    uint8_t bytes[4];
+    struct key key = key_of(i, bytes);
+    struct record record;
+    assert_int_equal(table_find(m->table, &key, &record), 0);
+    uintptr_t number = (uintptr_t)record.value.data / TABLE_CHUNK_BYTES;
+    for (unsigned n = 0; n < seen->count; n++)
+        if (seen->numbers[n] == number)
+            return;
+    assert_true(seen->count < CHUNKS_MAX);
+    seen->numbers[seen->count++] = number;
+}
+
+/* Holes open and fill all over three slabs. A chunk that was taken twice, or given back while in
+ * use, would lose rows. One that was never taken again would make the table grow. */
+static void test_chunks_that_were_given_back_are_reused(void **state)
+{
+    enum { VALUE_BYTES = 12000, RUN_KEYS = 200, SLACK_CHUNKS = 16 };
+    struct model *m = model_make((struct evict_policy){0});
+    struct prng p = prng_make(1);
+    struct chunks_seen seen = {0};
+    table_spare_limit(m->table, 0);
+    for (unsigned round = 0; round < 8; round++) {
+        for (uint32_t i = 0; i < KEYS; i++)
+            if (m->lengths[i] == 0)
+                put(m, i, VALUE_BYTES, 0);
+        bool removes = false;
+        for (uint32_t i = 0; i < KEYS; i++) {
+            check_key(m, i);
+            note_chunk_of(m, i, &seen);
+            if (i % RUN_KEYS == 0)
+                removes = prng_below(&p, 2) == 0;
+            if (removes)
+                put(m, i, 0, 0);
+        }
+        while (table_step(m->table, 8))
+            continue;
+    }
+    assert_true(seen.count <= KEYS * VALUE_BYTES / TABLE_CHUNK_BYTES + SLACK_CHUNKS);
+    model_free(m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -231,6 +281,7 @@ int main(void)
         cmocka_unit_test(test_a_kept_row_that_gets_a_ttl_can_go),
         cmocka_unit_test(test_urgency_bounds_the_copying),
         cmocka_unit_test(test_memory_that_was_given_back_stays_free),
+        cmocka_unit_test(test_chunks_that_were_given_back_are_reused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
