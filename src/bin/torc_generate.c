@@ -490,7 +490,7 @@ static bool is_entry(const char *first, const char *second)
 static void append_first_words(struct buffer *out)
 {
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
-        if (verbs[i][1][0] == '\0' && !is_entry(verbs[i][0], ""))
+        if (!is_entry(verbs[i][0], ""))
             buffer_printf(out, " %s", verbs[i][0]);
     for (size_t i = 0; i < ARRAY_SIZE(entries); i++)
         if (strchr(entries[i].name, '|') == NULL)
@@ -499,6 +499,9 @@ static void append_first_words(struct buffer *out)
 
 static void append_sub_words(struct buffer *out)
 {
+    for (size_t i = 0; i < ARRAY_SIZE(verbs); i++)
+        if (verbs[i][1][0] != '\0' && !is_entry(verbs[i][0], ""))
+            buffer_printf(out, "    [%s]=\"%s\"\n", verbs[i][0], verbs[i][1]);
     for (size_t i = 0; i < ARRAY_SIZE(entries); i++) {
         size_t len = strlen(entries[i].name);
         bool any = false;

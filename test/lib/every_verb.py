@@ -14,8 +14,11 @@ VERBS = [
     ["export $new --all --format jsonl"], ["export $new --format rdb"], ["import $export -n 6"],
     ["import redis://127.0.0.1:$source/0 -n 7", "import redis://127.0.0.1:$source/0 -n 7 --verify"], ["restore $snapshot $new"],
     ["etcd init"], ["bench a -n 9 --keys 20 --clients 2 --for 100ms"], ["status"], ["status --json"], ["cluster status"], ["top"],
+    ["certs create n1 --dir $new"],
 ]
 OF_CLUSTERS = [["ring"], ["cluster ring"], ["cluster moves"], ["cluster plan leave n3"], ["cluster rebuild"]]
+# These may fail in any state. A removal that is accepted would not end in most.
+WAITING = ["status --wait --timeout 1s", "cluster safe-to-stop --watch --timeout 1s", "cluster remove nobody --watch", "cluster replace n3 nobody --watch"]
 # These run until they are interrupted.
 ENDLESS = ["backup archive $new --every 5s", "watch -n feed --from oldest"]
 # These may end the node's state.
@@ -51,7 +54,7 @@ def _rows(pattern, *paths):
 def tables():
     """For verbs, pages and routes of etcd's port: (those in the source, those that have a recipe)."""
     verbs = {" ".join(words).strip() for words in _rows(r'^X\(\w+, "(\w+)", "([\w-]*)"', "tool/cli/verbs.def")}
-    lines = [line.split() for line in sum(VERBS + OF_CLUSTERS, ENDLESS + LAST + LAST_OF_CLUSTERS)]
+    lines = [line.split() for line in sum(VERBS + OF_CLUSTERS, WAITING + ENDLESS + LAST + LAST_OF_CLUSTERS)]
     return [(verbs, {words[0] if words[0] in verbs else " ".join(words[:2]) for words in lines}),
             (_rows(r'\{"(/[^"]*)",', "runtime/run/http/server_http.c", "runtime/run/http/page_files.c"), set(PAGES)),
             (_rows(r'(?:^    \{|\(path, slice_str\()"([^"]+)"', "serving/grpc/gateway.c"), {path for path, _ in sum(GATEWAY, GATEWAY_REFUSED)})]

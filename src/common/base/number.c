@@ -206,8 +206,8 @@ const char *number_format_size(char to[NUMBER_SIZE_TEXT_BYTES], uint64_t bytes)
 int number_parse_bytes(struct slice text, uint64_t *ret_bytes)
 {
     static const struct number_unit units[] = {
-        {"b", 1},        {"k", 1000},       {"kb", 1 << 10}, {"m", 1000000},
-        {"mb", 1 << 20}, {"g", 1000000000}, {"gb", 1 << 30},
+        {"b", 1},          {"k", 1000},     {"kb", 1 << 10},  {"m", 1000000},   {"mb", 1 << 20},
+        {"g", 1000000000}, {"gb", 1 << 30}, {"kib", 1 << 10}, {"mib", 1 << 20}, {"gib", 1 << 30},
     };
     return number_parse_unit(text, units, ARRAY_SIZE(units), 1, ret_bytes);
 }

@@ -91,6 +91,12 @@ static bool has_survivor(const struct cluster_facts *f, unsigned place)
     return !cluster_row_gone(f, place, row);
 }
 
+/* REBUILD and FORCE both need the cluster log. */
+static const char next_without_log[] =
+    "nothing was changed. The cluster log has no majority: start the nodes that are down. If they "
+    "are gone for good, keep all data directories: found-anew starts a new cluster from one "
+    "survivor";
+
 /* The advice for the operator when no partition is listed as lost. */
 static const char *next_of_none(const struct cluster_facts *f, int64_t from, int64_t to)
 {
@@ -124,7 +130,8 @@ static void list(struct call *c, const struct cluster_facts *f, int64_t from, in
             reply_lost(c, f, (unsigned)p);
     }
     reply_field(c, "next",
-                count == 0 ? next_of_none(f, from, to)
+                !cluster_log_acks(f, 0) ? next_without_log
+                : count == 0            ? next_of_none(f, from, to)
                 : survivor ? "nothing was changed. FORCE would drop a replica that survived: "
                              "CLUSTER REBUILD keeps its data, so use that instead"
                 : holders == 0

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/number.h"
+#include "call/db_number.h"
 #include "call/handlers.h"
 #include "ring/slot.h"
 
@@ -15,9 +16,20 @@ static void reply_none(struct call *c, struct slice name)
                 (int)(name.len < SHOWN_BYTES ? name.len : SHOWN_BYTES), (const char *)name.data);
 }
 
+struct slice keyspace_name_given(const struct call *c)
+{
+    char unused[4];
+    const struct cluster_view *view = c->shard->view;
+    int db = db_by_argument(c->shard, c->argv[2]);
+    if (db < (int)NODE_DBS || db_by_name(c->shard, c->argv[2]) >= 0)
+        return c->argv[2];
+    return slice_str(cluster_view_clustered(view) ? cluster_view_db(view, (unsigned)db)->name
+                                                  : node_space_name(c->node, (unsigned)db, unused));
+}
+
 const struct cluster_keyspace *keyspace_find(struct call *c, const struct cluster_view *view)
 {
-    const struct cluster_keyspace *k = cluster_state_keyspace(view->state, call_arg(c, 2));
+    const struct cluster_keyspace *k = cluster_state_keyspace(view->state, keyspace_name_given(c));
     if (k == NULL)
         reply_none(c, call_arg(c, 2));
     return k;
@@ -25,7 +37,7 @@ const struct cluster_keyspace *keyspace_find(struct call *c, const struct cluste
 
 int keyspace_find_alone(struct call *c)
 {
-    int db = node_space_find(c->node, call_arg(c, 2));
+    int db = node_space_find(c->node, keyspace_name_given(c));
     if (db < 0)
         reply_none(c, call_arg(c, 2));
     return db;
@@ -56,6 +68,17 @@ static bool number_of_replicas(struct call *c, int i, const char *name, int64_t 
     char text[80];
     snprintf(text, sizeof(text), "ERR %s is a number of replicas, from 1 to REPLICAS", name);
     return call_arg_range(c, i, 1, RING_REPLICAS_MAX, text, ret_value);
+}
+
+/* Takes a number of seconds, or a duration in whole seconds such as 1h. */
+static bool parse_seconds(struct call *c, int i, int64_t max_s, const char *error, int64_t *ret_s)
+{
+    uint64_t ms;
+    if (number_parse_duration(call_arg(c, i), 0, &ms) < 0 || ms % 1000 != 0 ||
+        ms / 1000 > (uint64_t)max_s)
+        return call_arg_range(c, i, 0, max_s, error, ret_s);
+    *ret_s = (int64_t)(ms / 1000);
+    return true;
 }
 
 static bool parse_partitions(struct call *c, int i, struct keyspace_options *o)
@@ -142,14 +165,14 @@ bool keyspace_options_parse(struct call *c, struct keyspace_options *o)
             reply_error(c, "ERR MODE is strong or quorum");
             return false;
         } else if (more && call_arg_is(c, i, "ttl")) {
-            if (!call_arg_range(c, ++i, 0, NODE_SPACE_TTL_MS_MAX / 1000,
-                                "ERR TTL is a number of seconds, 0 for none, 1000000000 at most",
-                                &o->ttl_s))
+            if (!parse_seconds(c, ++i, NODE_SPACE_TTL_MS_MAX / 1000,
+                               "ERR TTL is a number of seconds, 0 for none, 1000000000 at most",
+                               &o->ttl_s))
                 return false;
         } else if (more && call_arg_is(c, i, "history")) {
-            if (!call_arg_range(c, ++i, 0, NODE_HISTORY_SECONDS_MAX,
-                                "ERR HISTORY is a number of seconds, 0 for none, 366 days at most",
-                                &o->history_s))
+            if (!parse_seconds(c, ++i, NODE_HISTORY_SECONDS_MAX,
+                               "ERR HISTORY is a number of seconds, 0 for none, 366 days at most",
+                               &o->history_s))
                 return false;
         } else if (more && call_arg_is(c, i, "partitions")) {
             if (!parse_partitions(c, ++i, o))

@@ -1,5 +1,6 @@
 #include "cli/args_parse.h"
 
+#include <arpa/inet.h>
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/unicode.h"
+#include "cli/certs.h"
 #include "cli/verbs.h"
 #include "client/client.h"
 #include "client/options.h"
@@ -142,6 +144,10 @@ static int apply_parsed(struct args *args, enum option_id id, const char *value,
                                KEEP_MAX, value);
         args->keep = (unsigned)number;
         return 0;
+    case OPTION_DAYS:
+        st = set_number("days", value, 1, CERTS_DAYS_MAX, failure, &number);
+        args->days = (int)number;
+        return st;
     case OPTION_TIMEOUT:
         if (number_parse_duration(slice_str(value), 1000, &args->timeout_ms) < 0)
             return failure_set(failure, ST_INVALID,
@@ -284,6 +290,12 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_WATCH:
         args->watch = true;
         return 0;
+    case OPTION_WAIT:
+        args->wait = true;
+        return 0;
+    case OPTION_DIR:
+        args->dir = value;
+        return 0;
     case OPTION_INITIAL:
         args->initial = true;
         return 0;
@@ -392,6 +404,9 @@ static int check_given(const struct args *args, const char *verb, struct failure
     int st = options_check(args->given, verb, failure);
     if (st < 0)
         return st;
+    if (args->wait && args->watch)
+        return failure_set(failure, ST_INVALID,
+                           "--wait ends, and --watch does not: give one of them.");
     if (args->given_twice & OPTION_BIT(OPTION_MATCH))
         return failure_set(failure, ST_INVALID, "--match takes one pattern: run torc for each.");
     if ((args->given_twice & OPTION_BIT(OPTION_KEYSPACE)) && args->action == ARGS_BACKUP)
@@ -484,15 +499,25 @@ static bool is_port(const char *text)
     return text[0] != '\0' && text[strspn(text, "0123456789")] == '\0';
 }
 
-/* How many of the words name the server: "HOST PORT", "HOST:PORT" or none. No command is called
- * localhost, or has a digit, a dot or a colon in its name. */
+static bool is_bare_host(const char *text)
+{
+    struct failure ignored;
+    struct address address = {0};
+    struct in6_addr ip;
+    return address_parse(text, &ignored, &address) == 0 &&
+           (strcmp(text, "localhost") == 0 || inet_pton(AF_INET, address.host, &ip) == 1 ||
+            inet_pton(AF_INET6, address.host, &ip) == 1);
+}
+
+/* How many of the words name the server: "HOST PORT", "HOST:PORT", "IP" or none. No command is
+ * called localhost, or has a digit, a dot or a colon in its name. */
 static int server_words(int count, char **words)
 {
     const char *colon = strrchr(words[0], ':');
     bool is_host = strcmp(words[0], "localhost") == 0 || strpbrk(words[0], "0123456789.:") != NULL;
     if (is_host && count > 1 && is_port(words[1]))
         return 2;
-    return colon != NULL && is_port(colon + 1);
+    return (colon != NULL && is_port(colon + 1)) || is_bare_host(words[0]);
 }
 
 static int take_server(struct args *args, int count, char **argv, int *at, struct failure *failure)
@@ -679,7 +704,7 @@ static void print_overview(FILE *to)
     options_print(to, OPTIONS_FILES);
     fputs("\nOptions of watch, in a keyspace with a HISTORY:\n", to);
     options_print(to, OPTIONS_WATCH);
-    fputs("\nOptions of status, top, ring, cluster and etcd init:\n", to);
+    fputs("\nOptions of status, top, ring, cluster, certs and etcd init:\n", to);
     options_print(to, OPTIONS_CLUSTER);
     fputs("\nOptions of bench:\n", to);
     options_print(to, OPTIONS_BENCH);

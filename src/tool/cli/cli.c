@@ -63,6 +63,7 @@ static int run(const struct args *args)
     case ARGS_CLUSTER:
     case ARGS_ETCD:
     case ARGS_TOP:
+    case ARGS_CERTS:
         code = verbs_run(args, &client);
         break;
     case ARGS_INTERACTIVE:

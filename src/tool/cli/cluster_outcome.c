@@ -39,6 +39,17 @@ static const struct resp_reply *find(const struct resp_reply *status,
     return NULL;
 }
 
+enum cluster_removal cluster_outcome_removal(const struct resp_reply *begun,
+                                             const struct resp_reply *now)
+{
+    for (size_t i = 0; i < fields_count(begun, "members"); i++) {
+        const struct resp_reply *was = fields_item(begun, "members", i), *is = find(now, was);
+        if (is != NULL && is_in_state(was, "removing"))
+            return is_in_state(is, "removing") ? REMOVAL_PENDING : REMOVAL_CANCELLED;
+    }
+    return REMOVAL_DONE;
+}
+
 static void append_line(struct buffer *out, const struct resp_reply *member, const char *phrase)
 {
     layout_clean(out, fields_text(member, "name"));

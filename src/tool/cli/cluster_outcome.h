@@ -10,6 +10,11 @@
 /* Whether a member is joining, leaving or being removed. */
 bool cluster_outcome_is_pending(const struct resp_reply *status);
 
+enum cluster_removal { REMOVAL_DONE, REMOVAL_PENDING, REMOVAL_CANCELLED };
+/* What has become of the members that were being removed in `begun`. */
+enum cluster_removal cluster_outcome_removal(const struct resp_reply *begun,
+                                             const struct resp_reply *now);
+
 /* Appends a line, such as "n4 has left", for each member that has joined, is gone, or is still in
  * transition. `removed`: report members that are gone as removed, whatever their earlier state. */
 void cluster_outcome_append(const struct resp_reply *before, const struct resp_reply *after,

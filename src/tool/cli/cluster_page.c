@@ -136,7 +136,10 @@ static void add_figures(struct table *t, const struct cluster_figures *f)
         buffer_append_str(&cell, "-");
     table_cell(t, 14, &cell);
     buffer_clear(&cell);
-    buffer_printf(&cell, "%" PRIu64 " MiB", f->memory_bytes >> 20);
+    if (t->grouped)
+        layout_bytes(&cell, f->memory_bytes);
+    else
+        buffer_printf(&cell, "%" PRIu64 " MiB", f->memory_bytes >> 20);
     table_cell(t, 15, &cell);
     table_text(t, 16, f->version);
 }
@@ -210,12 +213,20 @@ static void append_step(const char *text, const char *command, const char *torc,
     buffer_append_str(out, "\n");
 }
 
-void cluster_page_next(const struct resp_reply *status, const char *torc, struct buffer *out)
+void cluster_page_next(const struct resp_reply *status, const char *torc, unsigned width,
+                       struct buffer *out)
 {
     for (size_t i = 0; i < fields_count(status, "next"); i++) {
         const struct resp_reply *step = fields_item(status, "next", i);
         buffer_append_str(out, i == 0 ? "next        " : "            ");
         append_step(fields_text(step, "text"), fields_text(step, "command"), torc, out);
+        if (width == 0 || strstr(fields_text(step, "text"), "or remove it if") == NULL)
+            continue;
+        buffer_append_str(
+            out, "            or, once a new node has joined in its place:\n              ");
+        append_command("CLUSTER REPLACE ", torc, out);
+        layout_clean(out, fields_text(step, "node"));
+        buffer_append_str(out, " NEW-NODE\n");
     }
 }
 
@@ -298,6 +309,43 @@ static void append_history(const struct cluster_figures *figures, size_t count, 
                       (double)most / (1 << 20));
 }
 
+/* "0.6.0 on n1, n2; 0.5.0 on n3". Returns false, and appends nothing, unless versions differ. */
+static bool append_versions(const struct resp_reply *status, const struct cluster_figures *figures,
+                            struct buffer *out)
+{
+    BUFFER_AUTO struct buffer line = {0};
+    size_t count = figures != NULL ? fields_count(status, "members") : 0, versions = 0;
+    for (size_t i = 0; i < count; i++) {
+        for (size_t k = 0; k < count && figures[i].known; k++) {
+            if (strcmp(figures[k].version, figures[i].version) != 0)
+                continue;
+            if (k < i) /* this version is listed already */
+                break;
+            if (k == i) {
+                buffer_append_str(&line, versions++ > 0 ? "; " : "");
+                layout_clean(&line, figures[i].version);
+            }
+            buffer_append_str(&line, k == i ? " on " : ", ");
+            layout_clean(&line, fields_text(fields_item(status, "members", k), "name"));
+        }
+    }
+    if (versions > 1)
+        buffer_printf(out, "builds      %.*s\n", (int)line.len, (const char *)line.data);
+    return versions > 1;
+}
+
+/* Hides the least useful columns until the table fits. */
+static void narrow(struct table *t, const char *const *heads, unsigned width)
+{
+    static const char *const order[] = {
+        "requests",     "from memory", "seen", "disk",       "replicas", "zone",    "read p99 ms",
+        "write p99 ms", "memory",      "data", "requests/s", "leads",    "version", "address"};
+    for (size_t i = 0; i < ARRAY_SIZE(order) && !table_fits(t, width); i++)
+        for (unsigned column = 0; column < t->columns; column++)
+            if (strcmp(heads[column], order[i]) == 0)
+                t->hidden |= 1u << column;
+}
+
 void cluster_page_status(const struct resp_reply *status, const struct cluster_figures *figures,
                          const char *torc, unsigned width, struct buffer *out)
 {
@@ -306,7 +354,8 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
         "seen",     "replicas",   "leads",       "data",         "disk",
         "requests", "requests/s", "read p99 ms", "write p99 ms", "from memory",
         "memory",   "version"};
-    struct table t = {.columns = TABLE_COLUMNS_MAX, .numbers = 1023u << 6, .keep = 2};
+    struct table t = {
+        .columns = TABLE_COLUMNS_MAX, .numbers = 1023u << 6, .keep = 2, .grouped = width > 0};
     const char *id = fields_text(status, "cluster");
     while (*id == '0')
         id++;
@@ -316,7 +365,7 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     cluster_page_seen_by(status, out);
     buffer_append_str(out, "\n");
     append_health(status, out);
-    cluster_page_next(status, torc, out);
+    cluster_page_next(status, torc, width, out);
     append_warnings(status, "at risk     ", "warnings", torc, out);
     append_warnings(status, "refused     ", "refused", torc, out);
     append_may_fail(status, out);
@@ -325,12 +374,16 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
     append_recovery(status, out);
     append_history(figures, fields_count(status, "members"), out);
     append_says(status, "redis-mode  ", "redis_mode_says", out);
-    append_says(status, "homes       ", "homes_say", out);
+    if (width > 0 && fields_get(status, "leaders_say") != NULL)
+        append_says(status, "leaders     ", "leaders_say", out);
+    else
+        append_says(status, "homes       ", "homes_say", out);
     append_says(status, "spreading   ", "spreading_says", out);
     append_says(status, "limits      ", "limits_say", out);
     append_says(status, "eviction    ", "eviction_says", out);
     append_says(status, "conflicts   ", "conflicts_say", out);
-    append_says(status, "builds      ", "builds_say", out);
+    if (width == 0 || !append_versions(status, figures, out))
+        append_says(status, "builds      ", "builds_say", out);
     append_says(fields_get(status, "backup"), "backup      ", "says", out);
     append_says(fields_get(status, "backup"), "points      ", "points_say", out);
     append_says(fields_get(status, "tls"), "certificate ", "certificate_says", out);
@@ -340,5 +393,6 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
         table_text(&t, i, heads[i]);
     for (size_t i = 0; i < fields_count(status, "members"); i++)
         add_member(&t, fields_item(status, "members", i), figures == NULL ? NULL : &figures[i]);
+    narrow(&t, heads, width);
     table_print(&t, width, out);
 }

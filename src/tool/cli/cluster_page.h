@@ -2,7 +2,8 @@
  * and PLAN. Pure: replies in, text out, in plain ASCII; each line ends with a newline. A reply of
  * another shape gives a page with gaps, never an error.
  *
- * width: of the terminal; tables that are wider go on below. 0: lines are as long as they are. */
+ * width: of the terminal; the status leaves out columns, and other tables go on below.
+ * 0: a pipe, whose layout scripts rely on; lines are as long as they are. */
 #pragma once
 
 #include "base/buffer.h"
@@ -24,7 +25,8 @@ void cluster_page_sort(struct resp_reply *status);
 void cluster_page_status(const struct resp_reply *status, const struct cluster_figures *figures,
                          const char *torc, unsigned width, struct buffer *out);
 /* What to do next alone, a line a step. */
-void cluster_page_next(const struct resp_reply *status, const char *torc, struct buffer *out);
+void cluster_page_next(const struct resp_reply *status, const char *torc, unsigned width,
+                       struct buffer *out);
 /* Who leads along the ring, and how the replicas are shared out: a bar a node, `|` at its ideal. */
 void cluster_page_ring(const struct resp_reply *status, const struct resp_reply *slots,
                        unsigned width, struct buffer *out);

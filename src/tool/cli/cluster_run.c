@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/ioctl.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -13,6 +12,10 @@
 #include "cli/cluster_outcome.h"
 #include "cli/cluster_page.h"
 #include "cli/oneshot.h"
+#include "cli/quit_key.h"
+#include "cli/screen.h"
+#include "cli/status_numbers.h"
+#include "cli/waiting.h"
 #include "client/fields.h"
 #include "client/format.h"
 #include "client/interrupt.h"
@@ -40,7 +43,8 @@ static bool ask(struct client *client, size_t argc, const char *const *words,
 {
     struct failure failure;
     if (client_call_words(client, &failure, ret_reply, argc, words) < 0) {
-        failure_print(&failure);
+        if (!interrupt_was_key())
+            failure_print(&failure);
         return false;
     }
     if (ret_reply->type != RESP_REPLY_ERROR)
@@ -75,21 +79,6 @@ static int ask_status(struct client *client, struct failure *failure, struct res
     return client_call_words(client, failure, ret_reply, 2, (const char *[]){"CLUSTER", "STATUS"});
 }
 
-/* Of the terminal; 0: the output is none. */
-static unsigned width(void)
-{
-    struct winsize size;
-    return isatty(STDOUT_FILENO) && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 ? size.ws_col : 0;
-}
-
-static void print(const struct buffer *page)
-{
-    BUFFER_AUTO struct buffer fit = {0};
-    layout_fit(page, width(), &fit);
-    print_buffer(stdout, &fit);
-    fflush(stdout);
-}
-
 /* What the reader types before a command for the same server. */
 static void append_torc(const struct args *args, const struct client *client, struct buffer *out)
 {
@@ -112,26 +101,15 @@ static void print_json(const struct resp_reply *reply)
     fflush(stdout);
 }
 
-/* A page that replaces the one before on a terminal, and follows it in a pipe. */
-static void print_anew(const struct buffer *page, bool first)
-{
-    if (isatty(STDOUT_FILENO))
-        fputs("\x1b[H\x1b[J", stdout);
-    else if (!first)
-        fputs("\n", stdout);
-    print(page);
-}
-
-/* false: interrupted. */
-static bool wait_ms(int ms)
-{
-    return interrupt_poll(NULL, 0, ms) >= 0 && !interrupt_pending();
-}
-
 /* --- status, ring --- */
 
-static int health_code(const struct resp_reply *status)
+/* `status` is the map of CLUSTER STATUS, or the text of a standalone node's STATUS. */
+static int health_code(const struct resp_reply *status, struct slice *ret_reason)
 {
+    if (status->data != NULL)
+        return cluster_figures_health(resp_reply_text(status), ret_reason);
+    const struct resp_reply *reason = fields_item(status, "reasons", 0);
+    *ret_reason = reason != NULL ? resp_reply_text(reason) : slice_str("");
     const char *health = fields_text(status, "health");
     if (strcmp(health, "down") == 0)
         return CLUSTER_EXIT_DOWN;
@@ -146,47 +124,22 @@ static bool append_moves(struct client *client, struct buffer *page)
         return false;
     if (cluster_page_left(&moves) > 0) {
         buffer_append_str(page, "\n");
-        cluster_page_moves(&moves, 0, width(), page);
+        cluster_page_moves(&moves, 0, screen_width(), page);
     }
     resp_reply_free(&moves);
     return true;
 }
 
-/* It is no member yet, or its disk hangs. Frees the reply. */
-static int print_refusal(const struct args *args, struct resp_reply *reply)
+static int print_alone_as_json(struct client *client, struct slice page)
 {
-    int code = oneshot_print(reply, oneshot_mode(args), true, true);
-    if (client_error_is(reply, "CLUSTERDOWN"))
-        code = CLUSTER_EXIT_DOWN;
-    resp_reply_free(reply);
-    return code;
-}
-
-static int print_alone(const struct args *args, struct client *client)
-{
-    struct failure failure;
-    struct resp_reply page, info;
-    BUFFER_AUTO struct buffer text = {0}, json = {0};
-    struct slice reason;
-    if (client_call_words(client, &failure, &page, 1, (const char *[]){"STATUS"}) < 0) {
-        failure_print(&failure);
+    struct resp_reply info;
+    BUFFER_AUTO struct buffer json = {0};
+    if (!ask(client, 2, (const char *[]){"INFO", "everything"}, &info))
         return CLI_ERROR;
-    }
-    if (page.type == RESP_REPLY_ERROR)
-        return print_refusal(args, &page);
-    int code = cluster_figures_health(resp_reply_text(&page), &reason);
-    if (args->output != OUTPUT_JSON) {
-        buffer_append_slice(&text, resp_reply_text(&page));
-        print(&text);
-    } else if (ask(client, 2, (const char *[]){"INFO", "everything"}, &info)) {
-        code = cluster_figures_alone(resp_reply_text(&info), resp_reply_text(&page), &json);
-        print_buffer(stdout, &json);
-        fflush(stdout);
-        resp_reply_free(&info);
-    } else {
-        code = CLI_ERROR;
-    }
-    resp_reply_free(&page);
+    int code = cluster_figures_alone(resp_reply_text(&info), page, &json);
+    print_buffer(stdout, &json);
+    fflush(stdout);
+    resp_reply_free(&info);
     return code;
 }
 
@@ -207,7 +160,7 @@ static void append_greeting(const struct resp_reply *status, struct buffer *out)
             buffer_printf(out, "; and %zu more, see status", reasons - 1);
     }
     buffer_append_str(out, "\n");
-    cluster_page_next(status, "", out);
+    cluster_page_next(status, "", screen_width(), out);
 }
 
 void cluster_run_greet(struct client *client)
@@ -235,39 +188,86 @@ void cluster_run_greet(struct client *client)
                           reason.len > 0 ? ": " : "", (int)reason.len, (char *)reason.data);
         resp_reply_free(&reply);
     }
-    print(&page);
+    screen_print(&page);
 }
 
-/* The cluster's page, or the node's when it stands alone. */
+/* Whether --wait may see a better outcome later. A wrong password or certificate stays wrong. */
+static bool may_improve(int st, const struct failure *failure, const struct resp_reply *reply,
+                        struct slice *ret_obstacle)
+{
+    if (st < 0) {
+        *ret_obstacle = slice_str(failure->text);
+        return st == ST_CLOSED || st == ST_TIMEOUT || st == ST_IO ||
+               strstr(failure->text, ": LOADING ") != NULL ||
+               strstr(failure->text, ": CLUSTERDOWN ") != NULL; /* replies to the login */
+    }
+    *ret_obstacle = resp_reply_text(reply);
+    return reply->type == RESP_REPLY_ERROR ? waiting_helps(reply)
+                                           : health_code(reply, ret_obstacle) != CLI_OK;
+}
+
+/* The cluster's status, or a standalone node's. With --wait: the first that is ok, or the last. */
+static int fetch_status(const struct args *args, struct client *client, struct failure *failure,
+                        struct resp_reply *ret_reply)
+{
+    for (struct waiting waiting = {0};;) {
+        struct slice obstacle;
+        int st = ask_status(client, failure, ret_reply);
+        if (st == 0 && ret_reply->type == RESP_REPLY_NIL)
+            st = client_call_words(client, failure, ret_reply, 1, (const char *[]){"STATUS"});
+        if (!args->wait || !may_improve(st, failure, ret_reply, &obstacle) ||
+            !waiting_pause(&waiting, args, obstacle))
+            return st;
+        resp_reply_free(ret_reply);
+    }
+}
+
+static bool append_cluster(const struct args *args, struct client *client,
+                           struct resp_reply *status, struct buffer *page)
+{
+    size_t count;
+    BUFFER_AUTO struct buffer torc = {0};
+    cluster_page_sort(status);
+    struct cluster_figures *figures = cluster_figures_gather(client, status, &count);
+    append_torc(args, client, &torc);
+    cluster_page_status(status, figures, (char *)torc.data, screen_width(), page);
+    free(figures);
+    return !args->watch || append_moves(client, page);
+}
+
 static int print_status(const struct args *args, struct client *client, bool first)
 {
     struct failure failure;
-    struct resp_reply reply;
+    struct slice reason;
+    REPLY_AUTO struct resp_reply reply = {0};
     BUFFER_AUTO struct buffer page = {0};
-    if (ask_status(client, &failure, &reply) < 0) {
+    bool q_quits = args->watch && quit_key_enable();
+    int st = fetch_status(args, client, &failure, &reply);
+    if ((args->wait || args->watch) && interrupt_pending())
+        return CLI_INTERRUPTED;
+    if (st < 0) {
         failure_print(&failure);
         return CLI_ERROR;
     }
-    if (reply.type == RESP_REPLY_NIL)
-        return print_alone(args, client);
-    if (reply.type == RESP_REPLY_ERROR)
-        return print_refusal(args, &reply);
-    int code = health_code(&reply);
-    if (args->output == OUTPUT_JSON) {
-        print_json(&reply);
-    } else {
-        size_t count;
-        BUFFER_AUTO struct buffer torc = {0};
-        cluster_page_sort(&reply);
-        struct cluster_figures *figures = cluster_figures_gather(client, &reply, &count);
-        append_torc(args, client, &torc);
-        cluster_page_status(&reply, figures, (char *)torc.data, width(), &page);
-        free(figures);
-        if (args->watch && !append_moves(client, &page))
-            code = CLI_ERROR;
-        args->watch ? print_anew(&page, first) : print(&page);
+    if (reply.type == RESP_REPLY_ERROR) { /* it is no member yet, or its disk hangs */
+        oneshot_print(&reply, oneshot_mode(args), true, true);
+        return client_error_is(&reply, "CLUSTERDOWN") ? CLUSTER_EXIT_DOWN : CLI_ERROR;
     }
-    resp_reply_free(&reply);
+    bool alone = reply.data != NULL;
+    int code = health_code(&reply, &reason);
+    if (args->output == OUTPUT_JSON) {
+        if (alone)
+            return print_alone_as_json(client, resp_reply_text(&reply));
+        print_json(&reply);
+        return code;
+    }
+    if (alone)
+        buffer_append_slice(&page, resp_reply_text(&reply));
+    else if (!append_cluster(args, client, &reply, &page))
+        code = CLI_ERROR;
+    if (screen_width() > 0)
+        status_numbers_unify(&page);
+    args->watch ? screen_redraw(&page, first || alone, q_quits) : screen_print(&page);
     return code;
 }
 
@@ -275,7 +275,7 @@ static int run_status(const struct args *args, struct client *client)
 {
     int code = print_status(args, client, true);
     while (args->watch && code != CLI_ERROR) {
-        if (!wait_ms(WATCH_EVERY_MS))
+        if (!screen_pause(WATCH_EVERY_MS))
             return CLI_INTERRUPTED;
         code = print_status(args, client, false);
     }
@@ -303,16 +303,16 @@ static int run_ring(const struct args *args, struct client *client)
         }
         buffer_clear(&page);
         cluster_page_sort(&status);
-        cluster_page_ring(&status, &slots, width(), &page);
+        cluster_page_ring(&status, &slots, screen_width(), &page);
         if (args->output == OUTPUT_JSON)
             print_json(&slots);
         else
-            args->watch ? print_anew(&page, first) : print(&page);
+            args->watch ? screen_redraw(&page, first, quit_key_enable()) : screen_print(&page);
         resp_reply_free(&status);
         resp_reply_free(&slots);
         if (!args->watch)
             return CLI_OK;
-        if (!wait_ms(WATCH_EVERY_MS))
+        if (!screen_pause(WATCH_EVERY_MS))
             return CLI_INTERRUPTED;
     }
 }
@@ -335,19 +335,21 @@ static int print_outcome(struct client *client, const struct resp_reply *before,
     for (int waited_ms = 0; waited_ms < OUTCOME_WAIT_MS && cluster_outcome_is_pending(&after);
          waited_ms += WATCH_EVERY_MS) {
         resp_reply_free(&after);
-        if (!wait_ms(WATCH_EVERY_MS))
+        if (!screen_pause(WATCH_EVERY_MS))
             return CLI_INTERRUPTED;
         after = status_or_nil(client);
     }
     cluster_outcome_append(before, &after, removed, &page);
     resp_reply_free(&after);
     if (page.len > 0)
-        print(&page);
+        screen_print(&page);
     return CLI_OK;
 }
 
-/* Until nothing moves any more. */
-static int watch_moves(const struct args *args, struct client *client)
+/* Until nothing moves any more, and the members that the status `begun` shows as being removed are
+ * gone. `begun` may be NULL. */
+static int watch_moves(const struct args *args, struct client *client,
+                       const struct resp_reply *begun)
 {
     uint64_t most = 0;
     unsigned still = 0;
@@ -362,13 +364,21 @@ static int watch_moves(const struct args *args, struct client *client)
         if (args->output == OUTPUT_JSON) {
             print_json(&moves);
         } else {
-            cluster_page_moves(&moves, most, width(), &page);
-            print_anew(&page, first);
+            cluster_page_moves(&moves, most, screen_width(), &page);
+            screen_redraw(&page, first, false);
         }
         resp_reply_free(&moves);
-        if (still == SEEN_TWICE)
+        REPLY_AUTO struct resp_reply now = {0};
+        if (begun != NULL && !ask_cluster(client, "STATUS", &now))
+            return CLI_ERROR;
+        enum cluster_removal removal = cluster_outcome_removal(begun, &now);
+        if (removal == REMOVAL_CANCELLED) {
+            fputs("torc: a removal was cancelled, and its node stays: see torc status\n", stderr);
+            return CLI_ERROR;
+        }
+        if (still >= SEEN_TWICE && removal == REMOVAL_DONE)
             return CLI_OK;
-        if (!wait_ms(WATCH_EVERY_MS))
+        if (!screen_pause(WATCH_EVERY_MS))
             return CLI_INTERRUPTED;
     }
 }
@@ -378,14 +388,14 @@ static int run_moves(const struct args *args, struct client *client)
     struct resp_reply moves;
     BUFFER_AUTO struct buffer page = {0};
     if (args->watch)
-        return watch_moves(args, client);
+        return watch_moves(args, client, NULL);
     if (!ask_cluster(client, "MOVES", &moves))
         return CLI_ERROR;
-    cluster_page_moves(&moves, 0, width(), &page);
+    cluster_page_moves(&moves, 0, screen_width(), &page);
     if (args->output == OUTPUT_JSON)
         print_json(&moves);
     else
-        print(&page);
+        screen_print(&page);
     resp_reply_free(&moves);
     return CLI_OK;
 }
@@ -411,11 +421,11 @@ static int run_plan(const struct args *args, struct client *client)
     buffer_append_u8(&change, 0);
     if (!ask(client, (size_t)args->operand_count, words, &plan))
         return CLI_ERROR;
-    cluster_page_plan(&plan, (const char *)change.data, width(), &page);
+    cluster_page_plan(&plan, (const char *)change.data, screen_width(), &page);
     if (args->output == OUTPUT_JSON)
         print_json(&plan);
     else
-        print(&page);
+        screen_print(&page);
     resp_reply_free(&plan);
     return CLI_OK;
 }
@@ -502,7 +512,7 @@ static int wait_for_more(const struct args *args, struct client *client, int64_t
             fflush(stdout);
             return CLI_OK;
         }
-        if (!wait_ms(JOIN_EVERY_MS))
+        if (!screen_pause(JOIN_EVERY_MS))
             return CLI_INTERRUPTED;
     }
     fprintf(stderr,
@@ -533,7 +543,7 @@ static int run_join(const struct args *args, struct client *client)
     if (code == CLI_OK && advice != NULL && args->output != OUTPUT_JSON)
         puts(advice + 2);
     resp_reply_free(&reply);
-    return code == CLI_OK && args->watch ? watch_moves(args, client) : code;
+    return code == CLI_OK && args->watch ? watch_moves(args, client, NULL) : code;
 }
 
 /* Without a name it is the node that is asked that leaves: which one that is may not be known. */
@@ -575,7 +585,7 @@ static int run_leave(const struct args *args, struct client *client)
              ? "{\"leaving\":true}"
              : "the node is moving its partitions to the others, and leaves when it has none");
     fflush(stdout);
-    return args->watch ? watch_moves(args, client) : CLI_OK;
+    return args->watch ? watch_moves(args, client, NULL) : CLI_OK;
 }
 
 /* --- rebuild --- */
@@ -595,15 +605,54 @@ static int run_rebuild(const struct args *args, struct client *client)
         oneshot_print(&reply, oneshot_mode(args), true, false);
         fflush(stdout);
     } else {
-        cluster_losses_page(&reply, width(), &page);
-        print(&page);
+        cluster_losses_page(&reply, screen_width(), &page);
+        screen_print(&page);
     }
     resp_reply_free(&reply);
-    return args->watch ? watch_moves(args, client) : CLI_OK;
+    return args->watch ? watch_moves(args, client, NULL) : CLI_OK;
+}
+
+/* --- remove, replace, safe-to-stop --- */
+
+static bool is_removal(const char *what)
+{
+    return word_is(what, "remove") || word_is(what, "replace");
+}
+
+/* Succeeds only when the node is gone, since the next step may be to erase its disk. */
+static int run_removal(const struct args *args, struct client *client)
+{
+    REPLY_AUTO struct resp_reply reply = {0}, begun = {0};
+    if (!ask(client, (size_t)args->operand_count, (const char *const *)args->operands, &reply) ||
+        !ask_cluster(client, "STATUS", &begun))
+        return CLI_ERROR;
+    return watch_moves(args, client, &begun);
+}
+
+/* A lost connection ends it: the next server of a list would answer for another node. */
+static int run_safe_to_stop(const struct args *args, struct client *client)
+{
+    for (struct waiting waiting = {0};;) {
+        struct failure failure;
+        REPLY_AUTO struct resp_reply reply = {0};
+        int st = client_call_words(client, &failure, &reply, (size_t)args->operand_count,
+                                   (const char *const *)args->operands);
+        if (st == 0 && waiting_helps(&reply) &&
+            waiting_pause(&waiting, args, resp_reply_text(&reply)))
+            continue;
+        if (interrupt_pending())
+            return CLI_INTERRUPTED;
+        if (st == 0)
+            return oneshot_print(&reply, oneshot_mode(args), true, false);
+        failure_print(&failure);
+        return CLI_ERROR;
+    }
 }
 
 static int run_change(const struct args *args, struct client *client, const char *what)
 {
+    if (is_removal(what))
+        return run_removal(args, client);
     if (word_is(what, "moves"))
         return run_moves(args, client);
     if (word_is(what, "rebuild"))
@@ -622,7 +671,7 @@ static int watch_change(const struct args *args, struct client *client, const ch
     }
     int code = run_change(args, client, what);
     if (code == CLI_OK && before.type != RESP_REPLY_ERROR)
-        code = print_outcome(client, &before, word_is(what, "rebuild"));
+        code = print_outcome(client, &before, word_is(what, "rebuild") || is_removal(what));
     resp_reply_free(&before);
     return code;
 }
@@ -638,12 +687,19 @@ int cluster_run(const struct args *args, struct client *client)
         return CLI_ERROR;
     }
     interrupt_install();
-    if (word_is(what, "status"))
-        return run_status(args, client);
-    if (word_is(what, "ring"))
-        return run_ring(args, client);
+    if (word_is(what, "status") || word_is(what, "ring")) {
+        int code = word_is(what, "ring") ? run_ring(args, client) : run_status(args, client);
+        quit_key_disable();
+        return interrupt_was_key() ? CLI_OK : code;
+    }
     if (word_is(what, "plan"))
         return run_plan(args, client);
+    if (args->operand_count > WORDS_MAX) {
+        fprintf(stderr, "torc: too many arguments: see torc cluster %s --help\n", what);
+        return CLI_ERROR;
+    }
+    if (word_is(what, "safe-to-stop"))
+        return run_safe_to_stop(args, client);
     return args->watch && args->output != OUTPUT_JSON ? watch_change(args, client, what)
                                                       : run_change(args, client, what);
 }

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "client/layout.h"
 #include "client/quote.h"
 
 #define TEXT_BYTES_MAX  4096
@@ -244,15 +245,37 @@ void docs_append_hint(const struct docs *docs, size_t argc, const struct slice *
         buffer_printf(out, "%s%s", i > skip ? " " : "", command->parts[i]);
 }
 
-static void append_page(const struct command *command, struct buffer *out)
+/* Begins a line at each sentence or clause that explains an option, as "TTL: the default" does. */
+static void append_summary(const char *summary, unsigned width, struct buffer *out)
 {
+    BUFFER_AUTO struct buffer lines = {0};
+    int depth = 0;
+    buffer_append_str(&lines, "  summary: ");
+    for (const char *c = summary; *c != '\0'; c++) {
+        depth += (*c == '(') - (*c == ')');
+        size_t label = strspn(c + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ1, ");
+        if (width > 0 && depth == 0 && strchr(".;", *c) && label > 2 && c[1 + label] == ':')
+            buffer_append_str(&lines, "\n   ");
+        else
+            buffer_append_u8(&lines, (uint8_t)*c);
+    }
+    layout_fit(&lines, width, out);
+}
+
+static void append_page(const struct command *command, unsigned width, struct buffer *out)
+{
+    size_t len = 2 + strlen(command->name);
+    for (size_t i = 0; i < command->part_count; i++)
+        len += 1 + strlen(command->parts[i]);
+    size_t in_line = width > 0 && len > width ? command->single_count : command->part_count;
     buffer_append_u8(out, '\n');
     buffer_append_str(out, "  ");
     for (const char *c = command->name; *c != '\0'; c++)
         buffer_append_u8(out, (uint8_t)toupper((unsigned char)*c));
     for (size_t i = 0; i < command->part_count; i++)
-        buffer_printf(out, " %s", command->parts[i]);
-    buffer_printf(out, "\n  summary: %s\n", command->summary);
+        buffer_printf(out, "%s%s", i < in_line ? " " : "\n    ", command->parts[i]);
+    buffer_append_u8(out, '\n');
+    append_summary(command->summary, width, out);
     if (command->complexity[0])
         buffer_printf(out, "  complexity: %s\n", command->complexity);
     if (command->since[0])
@@ -276,7 +299,8 @@ bool docs_knows(const struct docs *docs, struct slice topic)
     return false;
 }
 
-bool docs_append_help(const struct docs *docs, struct slice topic, struct buffer *out)
+bool docs_append_help(const struct docs *docs, struct slice topic, unsigned width,
+                      struct buffer *out)
 {
     bool group = topic.len > 1 && topic.data[0] == '@', any = false;
     for (size_t i = 0; topic.len > 0 && i < docs_count(docs); i++) {
@@ -285,7 +309,7 @@ bool docs_append_help(const struct docs *docs, struct slice topic, struct buffer
                           ? slice_is_word(slice_make(topic.data + 1, topic.len - 1), command->group)
                           : is_under(command->name, topic);
         if (wanted)
-            append_page(command, out);
+            append_page(command, width, out);
         any = any || wanted;
     }
     if (any) {

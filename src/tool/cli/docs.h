@@ -25,5 +25,7 @@ void docs_append_hint(const struct docs *docs, size_t argc, const struct slice *
 /* Whether there is a page on it. */
 bool docs_knows(const struct docs *docs, struct slice topic);
 /* The page on a command, on all commands that start with this word ("config"), or on a group
- * ("@string"). False, with a page that says so, when there is none. */
-bool docs_append_help(const struct docs *docs, struct slice topic, struct buffer *out);
+ * ("@string"). False, with a page that says so, when there is none. Where a syntax exceeds
+ * `width`, each option gets a line; 0 is a pipe's width. */
+bool docs_append_help(const struct docs *docs, struct slice topic, unsigned width,
+                      struct buffer *out);

@@ -3,6 +3,7 @@
 #include <ctype.h>
 
 #include "base/check.h"
+#include "cli/screen.h"
 #include "client/options.h"
 #include "client/print.h"
 
@@ -80,7 +81,8 @@ static int print_help(struct client *client, struct docs **docs, const struct sl
     buffer_append_u8(&both, ' ');
     buffer_append_slice(&both, argv[1]);
     bool has_two_words = docs_knows(*docs, buffer_slice(&both));
-    if (docs_append_help(*docs, has_two_words ? buffer_slice(&both) : argv[0], &page))
+    if (docs_append_help(*docs, has_two_words ? buffer_slice(&both) : argv[0], screen_width(),
+                         &page))
         print_buffer(stdout, &page);
     else
         st = failure_set(failure, ST_NOTFOUND,

@@ -10,9 +10,12 @@
 #include "cli/args_parse.h"
 #include "cli/docs.h"
 #include "cli/follow.h"
+#include "cli/keyspace_table.h"
 #include "cli/misplaced.h"
 #include "cli/paging.h"
+#include "cli/screen.h"
 #include "cli/tolerance.h"
+#include "cli/typos.h"
 #include "cli/verbs.h"
 #include "client/limits.h"
 #include "client/print.h"
@@ -202,7 +205,7 @@ static int print_help(const struct args *args, struct client *client)
         return CLI_ERROR;
     }
     if (!found || docs_knows(docs, buffer_slice(&name)))
-        found = docs_append_help(docs, buffer_slice(&name), &page);
+        found = docs_append_help(docs, buffer_slice(&name), screen_width(), &page);
     print_buffer(found ? stdout : stderr, &page);
     docs_free(docs);
     return found ? CLI_OK : CLI_NOT_FOUND;
@@ -230,10 +233,23 @@ static int answer_option(struct client *client, const struct slice *argv, size_t
     return code;
 }
 
+/* Lists the verbs for a first word without a second, such as `torc backup`. */
+static bool list_verbs(const struct args *args)
+{
+    BUFFER_AUTO struct buffer page = {0};
+    if (args->operand_count > 1 || args->is_literal || args->stdin_last || !isatty(STDERR_FILENO) ||
+        !verbs_append_page(slice_str(args->operands[0]), &page))
+        return false;
+    print_buffer(stderr, &page);
+    return true;
+}
+
 int oneshot_run(const struct args *args, struct client *client)
 {
     if (strcmp(args->operands[0], "help") == 0)
         return print_help(args, client);
+    if (list_verbs(args))
+        return CLI_ERROR;
     struct failure failure;
     struct resp_reply reply;
     BUFFER_AUTO struct buffer input = {0};
@@ -264,12 +280,15 @@ int oneshot_run(const struct args *args, struct client *client)
     }
     if (oneshot_mode(args) == FORMAT_TTY)
         format_mark_pairs(argc, argv, &reply);
-    int code =
-        oneshot_print(&reply, oneshot_mode(args), !args->no_newline, format_is_page(argc, argv));
+    int code = CLI_OK;
+    if (oneshot_mode(args) != FORMAT_TTY || !keyspace_table_print(client, argc, argv, &reply))
+        code = oneshot_print(&reply, oneshot_mode(args), !args->no_newline,
+                             format_is_page(argc, argv));
     if (code == CLI_OK && reply.type == RESP_REPLY_INTEGER && reply.integer == 0 &&
         zero_is_no(argv[0]))
         code = CLI_NOT_FOUND;
     advise_host(argc, argv, &reply);
+    typos_explain(client, argc, argv, &reply);
     tolerance_warn(client, argc, argv, &reply);
     resp_reply_free(&reply);
     return code;

@@ -16,10 +16,13 @@
 #include "cli/docs.h"
 #include "cli/editor.h"
 #include "cli/follow.h"
+#include "cli/keyspace_table.h"
 #include "cli/misplaced.h"
 #include "cli/offers.h"
 #include "cli/oneshot.h"
+#include "cli/screen.h"
 #include "cli/tolerance.h"
+#include "cli/typos.h"
 #include "cli/verbs.h"
 #include "client/format.h"
 #include "client/interrupt.h"
@@ -228,8 +231,10 @@ static void run_command(struct repl *r, size_t argc, const struct slice *argv)
         format_mark_pairs(argc, argv, &reply);
     if (!r->terminal && r->client->connection == NULL) /* it was told to stop */
         puts("OK");
-    else
+    else if (r->mode != FORMAT_TTY || !keyspace_table_print(r->client, argc, argv, &reply))
         print_reply(r, argc, argv, &reply);
+    if (r->terminal && !r->transaction)
+        typos_explain(r->client, argc, argv, &reply);
     if (r->terminal && seconds >= SLOW_SECONDS)
         printf("(%.2fs)\n", seconds);
     tolerance_warn(r->client, argc, argv, &reply);
@@ -267,7 +272,7 @@ static void print_help(struct repl *r, size_t argc, const struct slice *argv)
     if (slice_is_word(argv[1], "watch") || /* the server's WATCH here */
         !verbs_append_page(buffer_slice(&topic), &page) ||
         docs_knows(r->docs, buffer_slice(&topic)))
-        docs_append_help(r->docs, buffer_slice(&topic), &page);
+        docs_append_help(r->docs, buffer_slice(&topic), screen_width(), &page);
     print_buffer(stdout, &page);
 }
 

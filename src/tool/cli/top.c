@@ -8,11 +8,11 @@
 
 #include "base/check.h"
 #include "cli/quit_key.h"
+#include "cli/screen.h"
 #include "client/fields.h"
 #include "client/format.h"
 #include "client/interrupt.h"
 #include "client/layout.h"
-#include "client/now.h"
 #include "client/print.h"
 #include "client/quote.h"
 
@@ -22,7 +22,6 @@
 #define COLUMNS_MAX 9
 #define PIPE_WIDTH  240 /* a key gets a third of the width */
 #define KEY_LEN_MIN 12  /* when a hot key is shortened to keep its node in view */
-#define CUT_MARK    "..."
 
 /* clang-format off */
 static const struct list {
@@ -69,7 +68,7 @@ static void add_cell(struct table *t, const struct resp_reply *row, const char *
     bool wide = (key || width > 0) && cell.len > len_max;
     cell.len = wide ? len_max : cell.len;
     if (wide || (key && fields_int(row, "key_cut", 0) != 0))
-        buffer_append_str(&cell, CUT_MARK);
+        buffer_append_str(&cell, SCREEN_CUT_MARK);
     table_cell(t, column, &cell);
 }
 
@@ -77,7 +76,7 @@ static void add_cell(struct table *t, const struct resp_reply *row, const char *
 static struct table make_table(const struct resp_reply *top, const struct list *list, size_t rows,
                                unsigned columns, unsigned width, size_t key_len_max)
 {
-    struct table t = {0};
+    struct table t = {.grouped = width > 0};
     const char *fields[COLUMNS_MAX] = {0};
     const struct resp_reply *row;
     unsigned count = 0;
@@ -135,30 +134,12 @@ static void append_nodes(const struct resp_reply *top, struct buffer *out)
                           missing.len > 0 ? "," : "; not counted:", fields_text(node, "node"),
                           fields_text(node, "state"));
     }
-    buffer_printf(out, "%" PRIu64 " requests/s in the last %" PRId64 " s", per_s, ms / 1000);
+    if (screen_width() > 0)
+        layout_count(out, per_s, ',');
+    else
+        buffer_printf(out, "%" PRIu64, per_s);
+    buffer_printf(out, " requests/s in the last %" PRId64 " s", ms / 1000);
     quote_append_line(out, buffer_slice(&missing));
-}
-
-static size_t count_lines(const struct buffer *page)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < page->len; i++)
-        count += page->data[i] == '\n';
-    return count;
-}
-
-/* Appends the first `lines` lines of the page, each cut to `width`. */
-static void append_clipped(const char *page, unsigned width, size_t lines, struct buffer *out)
-{
-    int mark = (int)(width < strlen(CUT_MARK) ? width : strlen(CUT_MARK));
-    for (const char *end; lines > 0 && (end = strchr(page, '\n')) != NULL; lines--) {
-        int len = (int)(end - page);
-        if (len <= (int)width)
-            buffer_printf(out, "%.*s\n", len, page);
-        else
-            buffer_printf(out, "%.*s%.*s\n", (int)width - mark, page, mark, CUT_MARK);
-        page = end + 1;
-    }
 }
 
 /* The terminal's last line stays free for the cursor. */
@@ -176,10 +157,10 @@ static void append_screen(const struct resp_reply *top, struct winsize size, boo
         buffer_clear(&page);
         layout_fit(&heading, width, &page);
         append_lists(top, key_rows, width, &page);
-    } while (count_lines(&page) > lines && --key_rows >= 4);
+    } while (screen_count_lines(&page) > lines && --key_rows >= 4);
     buffer_append_u8(&page, '\0');
     buffer_append_str(out, "\x1b[H\x1b[J");
-    append_clipped((const char *)page.data, width, lines, out);
+    screen_clip((const char *)page.data, width, lines, out);
 }
 
 static void append_page(const struct resp_reply *top, bool q_quits, struct buffer *out)
@@ -207,13 +188,6 @@ static int ask(struct client *client, struct failure *failure, struct resp_reply
                        (const char *)top->data, client_advice(top));
 }
 
-static void wait_a_round(void)
-{
-    uint64_t end_ms = now_ms() + EVERY_MS;
-    for (uint64_t at_ms = now_ms(); at_ms < end_ms && !interrupt_pending(); at_ms = now_ms())
-        interrupt_poll(NULL, 0, (int)(end_ms - at_ms));
-}
-
 static int show(struct client *client, bool json, bool live)
 {
     for (uint64_t round = 0; !interrupt_pending(); round++) {
@@ -233,7 +207,7 @@ static int show(struct client *client, bool json, bool live)
             if (!live)
                 return CLI_OK;
         }
-        wait_a_round();
+        screen_pause(EVERY_MS);
     }
     return interrupt_was_key() ? CLI_OK : CLI_INTERRUPTED;
 }

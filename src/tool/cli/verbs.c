@@ -8,6 +8,7 @@
 #include "backup/restore.h"
 #include "base/check.h"
 #include "bench/bench.h"
+#include "cli/certs.h"
 #include "cli/cluster_run.h"
 #include "cli/etcd_init.h"
 #include "cli/top.h"
@@ -15,7 +16,8 @@
 #include "transfer/export.h"
 #include "transfer/import.h"
 
-#define SYNTAX_COLUMNS 33 /* in the help, a longer syntax gets its own line */
+#define SYNTAX_COLUMNS 33   /* in the help, a longer syntax gets its own line */
+#define WATCHED        (-1) /* see verbs.def */
 
 static const struct verb {
     enum args_action action;
@@ -47,6 +49,14 @@ static bool asks_for_help(const struct verb *v, int words, int argc, char *const
     return false;
 }
 
+static bool has_watch(int argc, char *const *argv)
+{
+    for (int i = 0; i < argc; i++)
+        if (strcmp(argv[i], "--watch") == 0)
+            return true;
+    return false;
+}
+
 static const struct verb *find(int argc, char *const *argv, bool *ret_help)
 {
     int words = words_of(argc, argv);
@@ -54,6 +64,8 @@ static const struct verb *find(int argc, char *const *argv, bool *ret_help)
     for (size_t i = 0; i < ARRAY_SIZE(verbs); i++) {
         const struct verb *v = &verbs[i];
         if (strcasecmp(argv[0], v->first) != 0 || (v->words_max > 0 && words > v->words_max))
+            continue;
+        if (v->words_max == WATCHED && !has_watch(argc, argv))
             continue;
         if (v->second[0] == '\0' || (words > 1 && strcasecmp(argv[1], v->second) == 0))
             return v;
@@ -108,6 +120,8 @@ int verbs_run(const struct args *args, struct client *client)
         return cluster_run(args, client);
     case ARGS_ETCD:
         return etcd_init_run(args, client);
+    case ARGS_CERTS:
+        return certs_run(args);
     case ARGS_TOP:
         return top_run(args, client);
     default:
@@ -154,6 +168,8 @@ static void append_page(const struct verb *v, const char *name, struct buffer *o
     buffer_printf(out, "torc %s: %s\n\n  torc %s %s\n", name, v->help, name, v->syntax);
     if (v->action == ARGS_BACKUP)
         buffer_append_str(out, "\nDIRECTORY is on this machine, or is s3://BUCKET/PREFIX.\n");
+    if (v->words_max == WATCHED)
+        buffer_append_str(out, "\nWithout --watch, it prints the server's reply at once.\n");
     buffer_printf(out, "\nExample:\n  torc %s%s%s\n", name, v->example[0] ? " " : "", v->example);
     options_append_own(name, verbs_unused_options(v->action), &own);
     if (own.len > 0)
@@ -190,7 +206,7 @@ bool verbs_append_page(struct slice topic, struct buffer *out)
         group);
     if (strcmp(group, "cluster") == 0)
         buffer_append_str(
-            out, "\nOther words, such as replace, remove and safe-to-stop, are server commands.\n"
+            out, "\nOther words, such as keep, set and weight, are server commands.\n"
                  "`torc cluster WORD --help` asks the server about one; `torc help cluster` lists "
                  "all.\n");
     return true;

@@ -28,6 +28,7 @@ enum args_action {
     ARGS_CLUSTER, /* status, ring, and some of cluster: cli/cluster_run.h */
     ARGS_ETCD,    /* cli/etcd_init.h */
     ARGS_TOP,     /* cli/top.h */
+    ARGS_CERTS,   /* cli/certs.h */
     ARGS_HELP,
     ARGS_VERSION,
 };
@@ -85,7 +86,7 @@ struct args {
     const char *source_password_file;
     char source_password[ADDRESS_PASSWORD_BYTES_MAX + 1]; /* for an address without one */
     const char *target;                                   /* of an export as RDB; NULL: not said */
-    bool watch;
+    bool watch, wait;
     bool initial;                   /* of the verb watch, as are: */
     const char *from, *cursor_file; /* NULL: not said */
     struct bench_options bench;
@@ -98,6 +99,8 @@ struct args {
     unsigned keep;     /* backups; 0: not said, or as a time */
     uint64_t keep_ms;
     const char *revision;      /* of etcd init; NULL: not said */
+    const char *dir;           /* of certs create; NULL: not said */
+    int days;                  /* 0: not said */
     bool in_session;           /* typed at the prompt: the connection is there */
     const struct asker *asker; /* of the prompt; NULL: questions go to the terminal itself */
 

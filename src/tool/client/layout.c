@@ -34,6 +34,17 @@ void layout_bytes(struct buffer *out, uint64_t bytes)
     buffer_append_str(out, number_format_size(text, bytes));
 }
 
+void layout_count(struct buffer *out, uint64_t count, char separator)
+{
+    char digits[NUMBER_TEXT_MAX];
+    size_t len = number_format_u64(digits, count);
+    for (size_t i = 0; i < len; i++) {
+        if (i > 0 && (len - i) % 3 == 0)
+            buffer_append_u8(out, (uint8_t)separator);
+        buffer_append_u8(out, (uint8_t)digits[i]);
+    }
+}
+
 void table_cell(struct table *t, unsigned column, const struct buffer *text)
 {
     if (text->len > t->width[column])
@@ -52,7 +63,10 @@ void table_text(struct table *t, unsigned column, const char *text)
 void table_number(struct table *t, unsigned column, int64_t number)
 {
     BUFFER_AUTO struct buffer cell = {0};
-    buffer_printf(&cell, "%" PRId64, number);
+    if (t->grouped && number > 0)
+        layout_count(&cell, (uint64_t)number, ',');
+    else
+        buffer_printf(&cell, "%" PRId64, number);
     table_cell(t, column, &cell);
 }
 
@@ -62,8 +76,13 @@ static unsigned columns_that_fit(const struct table *t, unsigned first, unsigned
     unsigned used = 0, end = first;
     for (unsigned i = 0; i < t->keep && first > 0; i++)
         used += t->width[i] + GAP;
-    while (end < t->columns && (end == first || width == 0 || used + t->width[end] <= width))
-        used += t->width[end++] + GAP;
+    for (; end < t->columns; end++) {
+        if (t->hidden & 1u << end)
+            continue;
+        if (end > first && width > 0 && used + t->width[end] > width)
+            break;
+        used += t->width[end] + GAP;
+    }
     return end - first;
 }
 
@@ -76,8 +95,10 @@ bool table_fits(const struct table *t, unsigned width)
 static void print_row(const struct table *t, const char *cell, unsigned first, unsigned count,
                       struct buffer *out)
 {
+    while (count > 1 && t->hidden & 1u << (first + count - 1))
+        count--;
     for (unsigned i = 0; i < first + count; i++, cell += strlen(cell) + 1) {
-        if (i < first && i >= t->keep)
+        if ((i < first && i >= t->keep) || t->hidden & 1u << i)
             continue;
         int pad = (int)(t->width[i] - strlen(cell));
         bool right = t->numbers & 1u << i, last = i + 1 == first + count;

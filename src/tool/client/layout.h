@@ -13,11 +13,14 @@
 void layout_clean(struct buffer *out, const char *text);
 void layout_ago(struct buffer *out, int64_t ms);       /* "250 ms ago"; "never" if negative */
 void layout_bytes(struct buffer *out, uint64_t bytes); /* "1.5 GiB" */
+void layout_count(struct buffer *out, uint64_t count, char separator); /* "8,484" */
 
 /* Rows of cells, the columns as wide as their widest cell, right-aligned where they are numbers. */
 struct table {
     unsigned columns;
     unsigned numbers; /* bit mask of the numeric columns */
+    unsigned hidden;  /* bit mask of the columns that are not printed */
+    bool grouped;     /* table_number() writes 8,484 */
     unsigned keep;    /* how many leading columns identify a row */
     unsigned width[TABLE_COLUMNS_MAX];
     struct buffer cells; /* NUL-terminated strings */

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/plural.h"
+#include "client/layout.h"
 #include "client/now.h"
 
 #define DRAW_EVERY_MS 100
@@ -13,13 +14,7 @@
 
 void progress_append_number(struct buffer *out, uint64_t number)
 {
-    char digits[24];
-    int n = snprintf(digits, sizeof(digits), "%" PRIu64, number);
-    for (int i = 0; i < n; i++) {
-        if (i > 0 && (n - i) % 3 == 0)
-            buffer_append_u8(out, ' ');
-        buffer_append_u8(out, (uint8_t)digits[i]);
-    }
+    layout_count(out, number, isatty(STDOUT_FILENO) && isatty(STDERR_FILENO) ? ',' : ' ');
 }
 
 static void append_seconds(struct buffer *out, uint64_t s)

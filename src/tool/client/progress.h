@@ -26,5 +26,5 @@ double progress_seconds(const struct progress *progress);
 /* The line itself, without control characters. Pure. */
 void progress_format(struct buffer *out, uint64_t first, uint64_t done, uint64_t total,
                      uint64_t records, uint64_t passed_ms);
-/* 1234567 -> "1 234 567" */
+/* 1234567 -> "1,234,567" if all output goes to a terminal, else "1 234 567" */
 void progress_append_number(struct buffer *out, uint64_t number);

@@ -13,12 +13,14 @@
 #include "cluster/status/cluster_reshard_report.h"
 #include "cluster/status/cluster_tls.h"
 #include "cluster/status/cluster_tolerance.h"
+#include "cluster/status/cluster_usage.h"
 #include "cluster/view/cluster_backups.h"
 #include "cluster/view/cluster_look.h"
 #include "cluster/view/cluster_redis_mode.h"
 #include "group/groups.h"
 #include "node/size_limit_text.h"
 #include "ring/diff.h"
+#include "ring/slot.h"
 
 #define MOVES_SHOWN_MAX  256 /* far more than a cluster runs at a time */
 #define SENDING_KNOWN_US 5000000
@@ -412,6 +414,26 @@ static void put_if_said(const struct cluster_report *r, const char *name, const 
     reply_write_bulk(r->out, buffer_slice(text));
 }
 
+/* "keyspace 0 on n1, jobs on n3": those with a home, except for empty databases behind the first.
+ */
+static void say_leaders(const struct cluster_report *r, struct buffer *out)
+{
+    unsigned count;
+    const struct cluster_facts *f = &r->facts;
+    const struct cluster_keyspace *all = cluster_state_keyspaces(f->view->state, &count);
+    for (const struct cluster_keyspace *k = all; k < all + count; k++) {
+        if (k->home == SLOT_NO_HOME)
+            continue;
+        struct cluster_usage usage = cluster_usage(f, k);
+        if (out->len > 0 && k->place < NODE_DBS && usage.keys == 0)
+            continue;
+        uint64_t leader =
+            leader_of(r, slot_place(k->layer, slot_home_partition(k->home), f->node->partitions));
+        buffer_printf(out, "%s%s on %s", out->len == 0 ? "keyspace " : ", ", k->name,
+                      leader != 0 ? cluster_look_name(f->view, leader) : "no known node");
+    }
+}
+
 void cluster_report_status(const struct cluster_report *r, const struct cluster_health *h)
 {
     const struct cluster_view *view = r->facts.view;
@@ -419,7 +441,7 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     struct buffer refusals[REFUSED_LIMIT_COUNT] = {0};
     unsigned refused = refused_texts(r, refusals);
     BUFFER_AUTO struct buffer homes = {0}, mode = {0}, spreading = {0}, limits = {0},
-                              eviction = {0};
+                              eviction = {0}, leaders = {0};
     if (r->held) {
         size_limits_say(r->facts.node, &limits);
         size_limits_say_ignored(r->facts.node, &eviction);
@@ -427,9 +449,10 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
     cluster_reshard_say(&r->facts, &spreading);
     cluster_redis_mode_say(r->facts.node, &mode);
     cluster_homes_say(view->state, mode.len > 0, &homes);
+    say_leaders(r, &leaders);
     put_map(r, (r->apart ? 15 : 17) + (homes.len > 0) + (mode.len > 0) + (refused > 0) +
                    (limits.len > 0) + (eviction.len > 0) + (spreading.len > 0) +
-                   (h->recovery.count > 0));
+                   (h->recovery.count > 0) + (leaders.len > 0));
     put_field(r, "cluster", cluster_look_id(cluster_state_id(view->state), id));
     put_field_int(r, "epoch", (int64_t)cluster_state_epoch(view->state));
     put_field(r, "self", cluster_look_name(view, view->self));
@@ -474,6 +497,7 @@ void cluster_report_status(const struct cluster_report *r, const struct cluster_
         put_recovery(r, &h->recovery);
     put_if_said(r, "limits_say", &limits);
     put_if_said(r, "eviction_says", &eviction);
+    put_if_said(r, "leaders_say", &leaders);
 }
 
 /* --- MOVES --- */

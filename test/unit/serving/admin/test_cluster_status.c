@@ -341,8 +341,11 @@ static void test_acceptloss(void **state)
     expect_in("CLUSTER ACCEPTLOSS ALL", "*6\r\n$4\r\nlost\r\n:0\r\n$10\r\npartitions\r\n*0\r\n");
     expect_in("CLUSTER ACCEPTLOSS ALL", "nothing is lost");
     uint64_t now_us = node->mono_us += 60000000;
-    set_voters(1, (const unsigned[]){0}); /* the cluster log needs only n1 */
+    set_voters(3, (const unsigned[]){0, 1, 2});
     fake_reach[1] = fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    expect_in("CLUSTER ACCEPTLOSS ALL", "found-anew");
+    set_voters(1, (const unsigned[]){0}); /* the cluster log needs only n1 */
     fake_publish();
     expect_in("CLUSTER ACCEPTLOSS ALL",
               "the partitions without a majority still have some replicas");

@@ -112,6 +112,13 @@ static void test_own_commands(void **state)
     assert_int_equal(a.servers.items[0].port, 8001);
     assert_int_equal(a.operand_count, 2);
     assert_int_equal(good("get 8002").action, ARGS_COMMAND);
+    a = good("10.0.0.1");
+    assert_int_equal(a.action, ARGS_INTERACTIVE);
+    assert_string_equal(a.servers.items[0].host, "10.0.0.1");
+    assert_int_equal(a.servers.items[0].port, ADDRESS_PORT);
+    assert_int_equal(good("fd00::a").action, ARGS_INTERACTIVE);
+    assert_int_equal(good("[::1] get k").operand_count, 2);
+    assert_int_equal(good("json.get k").operand_count, 2);
 }
 
 static void test_refuses(void **state)

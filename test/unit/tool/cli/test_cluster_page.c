@@ -94,6 +94,15 @@ static void test_status(void **state)
         "131.7 MiB         0           0            -             -            -   0 MiB  0.2.0\n"
         "   node-three  10.0.0.3:7400  east  leaving, dead  2 min ago          2      0  65.8 MiB  "
         "131.7 MiB         -           -            -             -            -       -  -\n");
+    buffer_clear(&page);
+    figures[2] = figures[0];
+    cluster_page_status(&status, figures, "torc ", 80, &page);
+    buffer_append_u8(&page, 0);
+    assert_non_null(
+        strstr((char *)page.data,
+               "builds      0.1.0 on n1, node-three; 0.2.0 on n2\n\n"
+               "   node        address        state          leads  requests/s  version\n"
+               "*  n1          10.0.0.1:7400  alive              2       5,120  0.1.0\n"));
     resp_reply_free(&status);
 }
 

@@ -98,7 +98,7 @@ static void test_names(void **state)
 static void expect_page(const struct docs *docs, const char *topic, bool found, const char *part)
 {
     BUFFER_AUTO struct buffer page = {0};
-    assert_int_equal(docs_append_help(docs, slice_str(topic), &page), found);
+    assert_int_equal(docs_append_help(docs, slice_str(topic), 0, &page), found);
     buffer_append_u8(&page, 0);
     assert_non_null(strstr((char *)page.data, part));
 }

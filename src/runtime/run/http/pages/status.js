@@ -195,7 +195,9 @@ function drawHealth(s) {
   // The text of the first step is in the sentence above, so its command stands right below it.
   show("next", ...steps.filter((step, i) => i > 0 || step.command).map((step) =>
     make("li", "", step === steps[0] ? "" : `Then ${step.text}${step.command ? ": " : "."}`,
-      step.command ? make("code", "", typed(step.command)) : "")));
+      step.command ? make("code", "", typed(step.command)) : "",
+      ...(step.text.includes("or remove it if")
+        ? [" or, once a new node has joined in its place: ", make("code", "", `torc cluster replace ${step.node} NEW-NODE`)] : []))));
 }
 
 // A full keyspace refuses writes although its nodes are healthy, so it has a notice of its own.
@@ -334,10 +336,10 @@ function drawEvents(s) {
 }
 
 function drawFacts({ backup, tls, cluster }) {
-  const facts = [["Last backup", backup.says, backup.failed || backup.verify_failed],
+  const facts = [["Last backup", backup.says.replace(/(\d) (?=\d{3} )/g, "$1,"), backup.failed || backup.verify_failed],
     ["Points in time", backup.points_say, backup.archive_stopped],
     ["Certificate", tls.certificate_says, tls.certificate_soon], ["Links without TLS", tls.plain_says],
-    ["Redis mode", cluster?.redis_mode_says], ["Spreading", cluster?.spreading_says],
+    ["Redis mode", cluster?.redis_mode_says], ["Leaders", cluster?.leaders_say], ["Spreading", cluster?.spreading_says],
     ...(cluster?.recovery ?? []).slice(0, RECOVERY_SHOWN).map((note, i) => [i ? "" : "Recovery", note.text]),
     ["Different builds", cluster?.builds_say], ["Conflicts", cluster?.conflicts_say, true]];
   show("facts", ...facts.filter((fact) => fact[1]).flatMap(([name, text, bad]) => [make("dt", "", name), make("dd", bad ? "bad" : "", text)]));
