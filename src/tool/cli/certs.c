@@ -63,6 +63,7 @@ static bool is_host_name(const char *text)
 static int parse_names(const char *operand, struct failure *failure, struct pair *p)
 {
     MEM_AUTO char *first = mem_strdup(operand);
+    CHECK(first != NULL);
     for (char *rest = first, *host; (host = strsep(&rest, ",")) != NULL;) {
         struct in6_addr ip;
         bool is_ip = inet_pton(AF_INET, host, &ip) == 1 || inet_pton(AF_INET6, host, &ip) == 1;
