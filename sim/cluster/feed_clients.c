@@ -186,6 +186,7 @@ static void take_value(struct reader *x, unsigned key, uint32_t value)
 static void take_event(struct reader *x, const struct resp_reply *e)
 {
     struct world *w = x->of->scene->sim->world;
+    CHECK(e[0].data != NULL);
     if (is_word(&e[0], "flush")) {
         for (unsigned k = 0; k < KEYS; k++)
             x->keys[k] = (struct mirrored){.from_event = true};
