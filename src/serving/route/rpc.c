@@ -23,9 +23,8 @@
 /* At most so many were given by the other life since the one who tells was last asked. */
 #define UNHEARD_IDS (UINT64_C(1) << 32)
 
-#define LATE_US     REACH_SILENT_US /* a longer round trip is late */
-#define RECOVER_US  60000000        /* a late node must answer in time for so long */
-#define RETRY_US    1000000         /* meanwhile it is pinged this often */
+#define RECOVER_US  60000000 /* a late node must answer in time for so long */
+#define RETRY_US    1000000  /* meanwhile it is pinged this often */
 
 struct rpc {
     struct reach *reach;
@@ -55,11 +54,16 @@ static void item_write(struct buffer *body, const struct route_request *q)
     bytes_put_u32(body->data + at, (uint32_t)(body->len - at - 4));
 }
 
+static bool is_late(const struct reach *r, uint64_t since_us)
+{
+    return front_now_us(r->front) - since_us > timing_wait_us(r->front->node, REACH_SILENT_US);
+}
+
 /* Only an answer that does come makes its node late. A lost message says nothing about speed. */
 static void trip_end(struct reach *r, struct reach_peer *p, uint64_t id)
 {
     uint64_t now_us = front_now_us(r->front);
-    if (id == p->overdue_id || (id == p->timed_id && now_us - p->timed_us > LATE_US))
+    if (id == p->overdue_id || (id == p->timed_id && is_late(r, p->timed_us)))
         p->late_us = now_us;
     else if (id == p->timed_id && now_us - p->late_us > RECOVER_US)
         p->late_us = 0;
@@ -123,12 +127,11 @@ void rpc_ping(struct front *f, uint64_t node)
 
 void rpc_note_waiting(const struct rpc *x)
 {
-    uint64_t now_us = front_now_us(x->reach->front);
-    if (now_us - x->sent_us <= LATE_US)
+    if (!is_late(x->reach, x->sent_us))
         return;
     struct reach_peer *p = reach_peer(x->reach, x->node);
     p->overdue_id = x->id;
-    p->overdue_us = now_us;
+    p->overdue_us = front_now_us(x->reach->front);
 }
 
 uint64_t rpc_check_late(struct reach *r, uint64_t node)
@@ -137,8 +140,8 @@ uint64_t rpc_check_late(struct reach *r, uint64_t node)
     if (p == NULL)
         return 0;
     uint64_t now_us = front_now_us(r->front);
-    bool awaits_ping = p->timed_id != 0 && now_us - p->timed_us > LATE_US;
-    bool is_overdue = p->overdue_id != 0 && (now_us - p->overdue_us < LATE_US || awaits_ping);
+    bool awaits_ping = p->timed_id != 0 && is_late(r, p->timed_us);
+    bool is_overdue = p->overdue_id != 0 && (!is_late(r, p->overdue_us) || awaits_ping);
     uint64_t late_us = is_overdue ? now_us : p->late_us;
     if (late_us != 0 && now_us - p->pinged_us >= RETRY_US) {
         p->pinged_us = now_us;
