@@ -131,7 +131,8 @@ void call_string_replace(struct call *c, const struct key *key, const struct rec
 {
     struct edit_run runs[REPLACED_RUNS_MAX];
     struct edit edit = {runs, 0};
-    if (c->place == NULL && value.len == old->value.len && !history_covers(c->shard, key))
+    if (c->place == NULL && node_upgraded(c->node) && value.len == old->value.len &&
+        !history_covers(c->shard, key))
         edit.count = differing_runs(old->value.data, value, runs);
     if (edit.count > 0)
         edit_in_place(c, key, old, &edit, event);

@@ -35,6 +35,7 @@ uint64_t call_string_room(const struct call *c, const struct call_string *s,
 void call_string_edit(struct call *c, const struct call_string *s, const struct edit *edit,
                       enum event event);
 /* Replaces the string `old`, from call_read(), and keeps its expiry. If the length stays and few
- * bytes differ, a single node logs only those, even of a short string. */
+ * bytes differ, a single node logs only those, even of a short string. It never upgrades the data
+ * directory for that, since an upgrade prevents a rollback. */
 void call_string_replace(struct call *c, const struct key *key, const struct record *old,
                          struct slice value, enum event event);
