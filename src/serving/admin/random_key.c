@@ -11,6 +11,7 @@
 #include "command/admin.h"
 #include "command/front_state.h"
 #include "command/pending.h"
+#include "node/shard_loan.h"
 #include "ring/slot.h"
 #include "store/engine.h"
 
@@ -160,19 +161,26 @@ static void on_lowest(struct call *c, int st, const struct call_rows *rows)
     }
 }
 
+/* Returns false if the shard is busy, or its table can't tell. The command has read nothing yet, so
+ * it may still borrow. */
+static bool reply_from_table(struct call *c, unsigned shard)
+{
+    if (shard != c->shard->id && !shard_borrow(c->shard, shard))
+        return false;
+    struct buffer *out = call_scratch(c);
+    if (engine_random(node_shard(c->node, shard)->engine, node_keyspace(c->node, c->db),
+                      random_below(c, UINT64_MAX), c->shard->now_ms, out) != 0)
+        return false;
+    c->gate = shard_gate(c->shard, node_key(c->node, c->db, buffer_slice(out)).partition);
+    reply_bulk(c, buffer_slice(out));
+    return true;
+}
+
 void cmd_randomkey(struct call *c)
 {
     unsigned partition = (unsigned)random_below(c, c->node->partitions);
-    if (!call_clustered(c) && node_shard_index(c->node, (uint16_t)partition) == c->shard->id) {
-        struct buffer *out = call_scratch(c);
-        int st = engine_random(c->shard->engine, node_keyspace(c->node, c->db),
-                               random_below(c, UINT64_MAX), c->now_ms, out);
-        if (st == 0) {
-            c->gate = c->shard->turn; /* it may have been written in this turn */
-            reply_bulk(c, buffer_slice(out));
-            return;
-        }
-    }
+    if (!call_clustered(c) && reply_from_table(c, node_shard_index(c->node, (uint16_t)partition)))
+        return;
     const struct slice none = slice_make(NULL, 0);
     search_set(c, has_home(c) ? -1 : (int)partition, 0, none, none);
     scan(c, (struct call_scan){0}, on_lowest);

@@ -13,6 +13,17 @@ static bool random_accept(void *ctx, const struct key *key, const struct record 
     return key->keyspace == want->keyspace && record_live(record, want->now_ms);
 }
 
+/* See engine.cold_keys. */
+static bool table_has_all_keys(const struct engine *e)
+{
+    if (e->cold_keys.count > 0 || e->cold_keys.saturated)
+        return false;
+    for (unsigned p = e->options.shard; p < e->used; p += e->options.shards)
+        if (e->parts[p].unread)
+            return false;
+    return true;
+}
+
 int engine_random(struct engine *e, uint32_t keyspace, uint64_t random, uint64_t now_ms,
                   struct buffer *out)
 {
@@ -24,7 +35,7 @@ int engine_random(struct engine *e, uint32_t keyspace, uint64_t random, uint64_t
     struct table_stats stats;
     table_stats(e->table, &stats);
     uint64_t all = stats.records + e->tier_rows_estimate;
-    if (all > 0 && random % all >= stats.records)
+    if (all > 0 && random % all >= stats.records && !table_has_all_keys(e))
         return ST_COLD;
     struct random_want want = {.keyspace = keyspace, .now_ms = now_ms};
     struct key key;

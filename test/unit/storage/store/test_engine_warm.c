@@ -4,6 +4,7 @@
 #include "store/engine_export.h"
 #include "store/engine_fixture.h"
 #include "store/engine_install.h"
+#include "store/engine_limit.h"
 
 #define KEYS 2000
 
@@ -370,6 +371,31 @@ static void test_ends_with_the_tier(void **state)
     finish(&f);
 }
 
+static unsigned cold_of_100_random_keys(struct fixture *f)
+{
+    BUFFER_AUTO struct buffer out = {0};
+    unsigned cold = 0;
+    for (uint64_t i = 0; i < 100; i++)
+        cold += engine_random(f->e, SPACE, i * 7919, f->now_ms, &out) == ST_COLD;
+    return cold;
+}
+
+static void test_random_keys_need_the_tier_only_if_it_has_others(void **state)
+{
+    static const char value[4000];
+    struct fixture f;
+    start_cold(&f, slice_make(value, sizeof(value)));
+    put(&f, "new", "2");
+    assert_in_range(cold_of_100_random_keys(&f), 90, 100);
+    engine_warm(f.e);
+    warm_up(&f);
+    assert_int_equal(cold_of_100_random_keys(&f), 0);
+    engine_resize(f.e, 16 << 20, 1 << 20, false);
+    turns_and_work(&f);
+    assert_in_range(cold_of_100_random_keys(&f), 50, 100);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -385,6 +411,7 @@ int main(void)
         cmocka_unit_test(test_full_cache_ends_it),
         cmocka_unit_test(test_events_are_passed_over),
         cmocka_unit_test(test_ends_with_the_tier),
+        cmocka_unit_test(test_random_keys_need_the_tier_only_if_it_has_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
