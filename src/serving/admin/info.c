@@ -7,6 +7,7 @@
 #include "base/build.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/number.h"
 #include "base/redis_version.h"
 #include "call/handlers.h"
 #include "cluster/status/cluster_tls.h"
@@ -40,14 +41,24 @@
 
 typedef unsigned long long ull;
 
+/* A reply has hundreds of lines, so printf() would take a third of its time. */
+static void line_slice(struct buffer *out, const char *name, struct slice value)
+{
+    buffer_append_str(out, name);
+    buffer_append_u8(out, ':');
+    buffer_append_slice(out, value);
+    buffer_append(out, "\r\n", 2);
+}
+
 static void line(struct buffer *out, const char *name, uint64_t value)
 {
-    buffer_printf(out, "%s:%llu\r\n", name, (ull)value);
+    char text[NUMBER_TEXT_MAX];
+    line_slice(out, name, slice_make(text, number_format_u64(text, value)));
 }
 
 static void line_text(struct buffer *out, const char *name, const char *value)
 {
-    buffer_printf(out, "%s:%s\r\n", name, value);
+    line_slice(out, name, slice_str(value));
 }
 
 /* name and name_human */
