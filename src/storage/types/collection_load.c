@@ -1,6 +1,10 @@
 #include "types/collection_load.h"
 
+#include <stdlib.h>
+
 #include "base/check.h"
+#include "base/mem.h"
+#include "base/number.h"
 #include "types/collection_private.h"
 #include "types/tree_load.h"
 #include "types/type_hash.h"
@@ -132,6 +136,49 @@ static void build_trees(struct collection_load *load)
     entry_list_free(&by_score);
 }
 
+struct set_member {
+    struct slice name; /* in load->held, where addresses ascend in the order of adding */
+    int64_t integer;   /* 0 if it is none */
+};
+
+static int in_inline_order(const void *a, const void *b)
+{
+    const struct set_member *x = a, *y = b;
+    if (x->integer != y->integer)
+        return x->integer < y->integer ? -1 : 1;
+    return (x->name.data > y->name.data) - (x->name.data < y->name.data);
+}
+
+/* Gives an empty set the leaf that type_set_add() would, without a search for each member. `trees`
+ * is the head that build_trees() made. Returns false, with no change, if the members do not fit, or
+ * only some are integers. */
+static bool build_inline_set(struct collection_load *load, const struct head *trees)
+{
+    struct nodes *n = &load->to->nodes;
+    MEM_AUTO struct set_member *members =
+        mem_zalloc(trees->roots[TREE_FIRST].count * sizeof(*members));
+    BUFFER_AUTO struct buffer leaf = {0};
+    size_t count = 0, integers = 0;
+    for (size_t i = 0; i < load->held.count; i++) {
+        if (i > 0 && entry_list_repeats(&load->held, i - 1))
+            continue;
+        CHECK(count < trees->roots[TREE_FIRST].count);
+        struct set_member *m = &members[count++];
+        m->name = element_of(trees, entry_list_at(&load->held, i)).member;
+        integers += number_parse_i64(m->name, &m->integer) == 0;
+    }
+    if (integers > 0 && integers < count)
+        return false;
+    qsort(members, count, sizeof(*members), in_inline_order);
+    for (size_t i = 0; i < count; i++)
+        leaf_append(&leaf, (struct leaf_entry){.key = members[i].name});
+    if (leaf.len > n->rows->sizes.inline_bytes)
+        return false;
+    nodes_edit(n, &(struct tree_node){.tree = TREE_FIRST}, 0, 0, buffer_slice(&leaf));
+    n->head.roots[TREE_FIRST] = (struct leaf_ref){.count = count, .bytes = leaf.len};
+    return true;
+}
+
 /* Starts again if the result may fit inline. That form has another order, and no hashes. */
 static void redo_if_small(struct collection_load *load)
 {
@@ -145,6 +192,8 @@ static void redo_if_small(struct collection_load *load)
     if (collection_outgrows_inline(&head, &n->rows->sizes))
         return;
     nodes_abandon(n);
+    if (head.type == TYPE_SET && !n->rows->stopped && build_inline_set(load, &head))
+        return;
     for (struct leaf_entry entry; !n->rows->stopped && leaf_take(&rest, &entry);)
         add_directly(load, element_of(&head, entry));
 }

@@ -23,19 +23,33 @@ static bool seek_existing(struct collection *c, double score, struct slice membe
            (path->found || nodes_corrupt(&c->nodes, 0));
 }
 
+/* Decodes only the entry that matches. Names in one collection tend to differ at their ends. */
+static __attribute__((flatten)) bool find_inline(struct nodes *n, struct slice member,
+                                                 struct element *ret_element)
+{
+    struct tree_node root;
+    struct leaf_entry entry;
+    if (tree_count(n, TREE_FIRST) == 0 || !nodes_read_root(n, TREE_FIRST, &root))
+        return false;
+    for (struct slice rest = root.entries; leaf_take(&rest, &entry);) {
+        if (entry.key.len != ELEMENT_SCORE_BYTES + member.len ||
+            (member.len > 0 && entry.key.data[entry.key.len - 1] != member.data[member.len - 1]))
+            continue;
+        if (leaf_compare(leaf_from(entry.key, ELEMENT_SCORE_BYTES), member) == 0)
+            return element_decode(&n->head, TREE_FIRST, entry, ret_element) || nodes_corrupt(n, 0);
+    }
+    return false;
+}
+
 /* Sets index->found and, if found, *ret_score. In tree form `index` is the member's position in the
  * second tree, and c->key holds its key. Returns false on failure. */
 static bool look_up(struct collection *c, struct slice member, struct tree_path *index,
                     double *ret_score)
 {
-    struct collection_walk walk;
     struct element element = {0};
     CHECK(c->nodes.head.type == TYPE_ZSET);
     if (c->nodes.head.is_inline) {
-        index->found = false;
-        collection_walk(c, 0, UINT64_MAX, false, &walk);
-        while (!index->found && collection_next(&walk, &element))
-            index->found = slice_equal(element.member, member);
+        index->found = find_inline(&c->nodes, member, &element);
     } else if (!collection_seek_member(c, member, index) ||
                (index->found && !collection_decode(c, index, &element))) {
         return false;

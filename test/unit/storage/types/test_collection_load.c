@@ -16,6 +16,7 @@
 struct input {
     enum head_type type;
     unsigned count, names, width;
+    bool words; /* no name is an integer */
 };
 
 struct result {
@@ -38,7 +39,8 @@ static int fill(struct result *r, struct input in, unsigned loaded)
     fake_open(&r->fake, in.type, &r->c);
     for (unsigned i = 0; i < in.count; i++) {
         unsigned number = (unsigned)prng_below(&prng, in.names);
-        snprintf(name, sizeof(name), "%.*u", (int)(number % in.width), number);
+        snprintf(name, sizeof(name), "%s%.*u", in.words ? "w" : "", (int)(number % in.width),
+                 number);
         snprintf(value, sizeof(value), "%05u", i);
         if (i == loaded)
             collection_load_flush(&load);
@@ -105,7 +107,7 @@ static void test_nodes_are_full(void **state)
 {
     for (enum head_type type = TYPE_HASH; type <= TYPE_ZSET; type++) {
         struct result r = {.fake = fake_make(TREE_SIZES_DEFAULT, 1)};
-        assert_int_equal(fill(&r, (struct input){type, 10000, 1000000, 20}, UINT32_MAX), 0);
+        assert_int_equal(fill(&r, (struct input){type, 10000, 1000000, 20, false}, UINT32_MAX), 0);
         uint64_t least = head_node_bytes(&r.c.nodes.head) / nodes_bytes_max(&r.c.nodes);
         assert_in_range(r.c.nodes.head.nodes, least, least * 11 / 10);
         finish(&r);
@@ -118,12 +120,28 @@ static void test_a_limit_stops_any_phase(void **state)
     for (int st = ST_LIMIT; st != 0; checks++) {
         struct result r = {.fake = fake_make(TREE_SIZES_TINY, 1)};
         r.fake.checks_max = checks;
-        st = fill(&r, (struct input){TYPE_ZSET, 3000, 1000000, 1}, UINT32_MAX);
+        st = fill(&r, (struct input){TYPE_ZSET, 3000, 1000000, 1, false}, UINT32_MAX);
         assert_true(st == 0 || st == ST_LIMIT);
         assert_int_equal(map_count(r.fake.nodes) > 0, st == 0);
         finish(&r);
     }
     assert_true(checks > 20);
+}
+
+static void test_small_sets_keep_their_order(void **state)
+{
+    for (unsigned count = COLLECTION_LOAD_MIN; count < 1500;
+         count += 49) { /* past the inline form */
+        const struct input in = {TYPE_SET, count, 2 * count, 1, count % 2};
+        struct result got = {.fake = fake_make(TREE_SIZES_DEFAULT, 1)};
+        struct result wanted = {.fake = fake_make(TREE_SIZES_DEFAULT, 2)};
+        assert_int_equal(fill(&got, in, count - 3), 0);
+        assert_int_equal(fill(&wanted, in, 0), 0);
+        assert_null(verify_collection(&got.c, map_count(got.fake.nodes)));
+        assert_same(&got.c, &wanted.c);
+        finish(&got);
+        finish(&wanted);
+    }
 }
 
 int main(void)
@@ -132,6 +150,7 @@ int main(void)
         cmocka_unit_test(test_equals_single_additions),
         cmocka_unit_test(test_nodes_are_full),
         cmocka_unit_test(test_a_limit_stops_any_phase),
+        cmocka_unit_test(test_small_sets_keep_their_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
