@@ -32,6 +32,8 @@ bool hyperloglog_covers(struct slice value, struct slice element);
  */
 bool hyperloglog_copy_dense(struct slice value, struct buffer *out);
 void hyperloglog_add_dense(struct buffer *copy, struct slice element);
+/* Gives *out the bytes that merging, adding and encoding would, or none if no register grows. */
+bool hyperloglog_add_sparse(struct slice value, struct slice element, struct buffer *out);
 
 /* Returns false if the value is corrupt. Part of it may have been merged by then. */
 bool hyperloglog_merge(struct hyperloglog *h, struct slice value);

@@ -107,6 +107,20 @@ static void test_adding_to_a_copy_gives_the_same_bytes(void **state)
     assert_memory_equal(copy.data, value.data, value.len);
 }
 
+/* Returns whether the fast path applies. If so, it must agree with the general one. */
+static bool adds_sparse(struct slice value, uint64_t n)
+{
+    BUFFER_AUTO struct buffer got = {0}, wanted = {0};
+    struct hyperloglog h = {0};
+    if (!hyperloglog_add_sparse(value, slice_make(&n, sizeof(n)), &got))
+        return false;
+    assert_true(hyperloglog_merge(&h, value));
+    if (hyperloglog_add(&h, slice_make(&n, sizeof(n))))
+        hyperloglog_encode(&h, &wanted);
+    assert_true(slice_equal(buffer_slice(&got), buffer_slice(&wanted)));
+    return true;
+}
+
 /* Each value is in memory of its exact size, so that a sanitizer sees a read beyond it. */
 static bool is_accepted(const uint8_t *bytes, size_t len)
 {
@@ -114,7 +128,10 @@ static bool is_accepted(const uint8_t *bytes, size_t len)
     MEM_AUTO uint8_t *copy = mem_dup(bytes, len);
     struct hyperloglog h = {0};
     struct slice value = slice_make(copy, len);
-    if (!hyperloglog_is(value) || !hyperloglog_merge(&h, value))
+    if (!hyperloglog_is(value))
+        return false;
+    adds_sparse(value, len);
+    if (!hyperloglog_merge(&h, value))
         return false;
     assert_true(hyperloglog_estimate(&h) >= 0);
     hyperloglog_encode(&h, &again);
@@ -154,6 +171,27 @@ static void test_runs_that_overflow(void **state)
     assert_false(is_accepted(value.data, value.len));
 }
 
+static void test_adding_to_runs_gives_the_same_bytes(void **state)
+{
+    BUFFER_AUTO struct buffer value = {0};
+    struct hyperloglog h;
+    unsigned added = 0, repeated = 0;
+    for (uint64_t n = 0; n < 2000; n++) { /* until it is dense */
+        fill(&h, n, &value);
+        added += adds_sparse(buffer_slice(&value), n);
+        repeated += adds_sparse(buffer_slice(&value), n / 2);
+    }
+    assert_in_range(added, 1400, repeated);
+    /* Valid, but not the shortest: split zeros, split ranks, and a long form of a short run. */
+    const char *const foreign[] = {"\x01\x7f\xfd", "\x80\x80\x7f\xfd", "\x40\x01\x80\x7f\xfc"};
+    for (size_t i = 0; i < sizeof(foreign) / sizeof(foreign[0]); i++) {
+        fill(&h, 0, &value);
+        value.len = HEADER_BYTES;
+        buffer_append_str(&value, foreign[i]);
+        assert_true(is_accepted(value.data, value.len));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,6 +202,7 @@ int main(void)
         cmocka_unit_test(test_adding_to_a_copy_gives_the_same_bytes),
         cmocka_unit_test(test_damage),
         cmocka_unit_test(test_runs_that_overflow),
+        cmocka_unit_test(test_adding_to_runs_gives_the_same_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
