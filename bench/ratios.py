@@ -33,7 +33,13 @@ class Ratio(typing.NamedTuple):
 
 def paired(ours: list[Figures], theirs: list[Figures], figure: str = "per_s") -> Ratio:
     each = [one[figure] / other[figure] for one, other in zip(ours, theirs, strict=True)]
-    return Ratio(statistics.median(each), min(each), max(each))
+    return Ratio(statistics.median_low(each), min(each), max(each))
+
+
+def median_round(ours: list[Figures], theirs: list[Figures]) -> tuple[float, float]:
+    """The two rates whose ratio paired() gives. Of an even number of rounds, the lower middle one counts."""
+    pairs = sorted(((one["per_s"], other["per_s"]) for one, other in zip(ours, theirs, strict=True)), key=lambda pair: pair[0] / pair[1])
+    return pairs[(len(pairs) - 1) // 2]
 
 
 def cpu_ratio(ours: list[Figures], theirs: list[Figures]) -> Ratio:

@@ -7,7 +7,7 @@ import typing
 
 from move import CATCH_UP_S_MAX, CAUGHT_UP_MS
 from parts import Figures, Result
-from ratios import by_cpu_ratio, cpu_ratio, cpu_us, fastest_peer, median, paired, to_fastest_peer
+from ratios import by_cpu_ratio, cpu_ratio, cpu_us, fastest_peer, median, median_round, paired, to_fastest_peer
 
 MIB = 1 << 20
 README_BEGIN, README_END = "<!-- bench/run writes from here -->", "<!-- to here -->"
@@ -17,6 +17,9 @@ UNMEASURED = "This run did not measure it."
 INCOMPLETE = "These rows failed or ran out of time"
 QUOTED = "These rows come from the sections that they link to. etcd is the peer with Torc's guarantees."
 QUOTED_PARTS = "cluster", "cluster-queues", "failover"  # see with_quotes()
+MEDIAN_ROUND = "The rates are those of the round with the median ratio."
+SYNCED_WRITES = "Synced writes/s of 200 Redis clients, against etcd with its Go client"
+README_ROWS = "One node: GET", "One node: pipelined SET", "Large sorted set: pipelined ZADD", "Three nodes: SET", "Three nodes: MSET of 10"
 Blocks = list[str]  # paragraphs, tables and commands
 Pairs = list[tuple[str, str]]  # the two servers of each ratio
 
@@ -59,12 +62,15 @@ def comparison(part: Result, program: str | None = "torc bench", ratios: Pairs |
     rows = []
     for case in part["cases"]:
         rounds = case["rounds"]
-        rows.append([case["title"], *(f"{median(rounds[name]):,.0f}" for name in names),
+        rates = {name: median(rounds[name]) for name in names}
+        if len(ratios) == 1:
+            rates.update(zip(ratios[0], median_round(*(rounds[name] for name in ratios[0]))))
+        rows.append([case["title"], *(f"{rates[name]:,.0f}" for name in names),
                      *(paired(rounds[a], rounds[b]).text() for a, b in ratios),
                      "/".join(f"{cpu_us(rounds[name]):.1f}" for name in names)])
     head = ["Requests/s", *names, *map("÷".join, ratios), "CPU µs"]
     command = f"Load: `{program} ... {part['common']}`." if program else ""
-    return [table(head, rows), text(f"{command} {rounds_line(part)}")]
+    return [table(head, rows), text(f"{command} {rounds_line(part)} {MEDIAN_ROUND if len(ratios) == 1 else ''}")]
 
 
 def headline(part: Result) -> Blocks:
@@ -72,12 +78,12 @@ def headline(part: Result) -> Blocks:
     for case in part["cases"]:
         title, peer = f"{case['group']}: {case['title']}", fastest_peer(case)
         both = case["rounds"]["Torc"], case["rounds"][peer]
-        rows.append([title, peer, *(f"{median(one):,.0f}" for one in both), to_fastest_peer(case).text(),
+        rows.append([title, peer, *(f"{rate:,.0f}" for rate in median_round(*both)), to_fastest_peer(case).text(),
                      "/".join(f"{cpu_us(one):,.1f}" for one in both)])
     return [table(["Load", "Peer", "Torc, requests/s", "Peer, requests/s", "Torc÷peer (range)", "CPU µs, Torc/peer"], rows, labels=2),
             *([text(f"{INCOMPLETE}: {'; '.join(part['missing'])}.")] if part["missing"] else []),
             f"{CHART}(images/speed.svg)",
-            text(f"A pipeline has 16 requests. {rounds_line(part)} A warm-up comes first."),
+            text(f"A pipeline has 16 requests. {rounds_line(part)} A warm-up comes first. {MEDIAN_ROUND}"),
             text(f"""**One node** has {part['keys']:,} values of 100 bytes, and the **large sorted set** as many members. Torc has one
                  shard."""),
             text(f"""**Beyond memory**, {part['cold_bytes'] / MIB:,.0f} MiB of values are in Torc with `{part['flags']}`, and in Kvrocks
@@ -263,7 +269,7 @@ def beyond_memory(part: Result) -> Blocks:
              f"**{servers['Torc'][figure] / servers['Kvrocks'][figure]:.2f}**" if servers["Kvrocks"][figure] else ""]
             for kind, servers in part["fills"].items() for title, figure, unit in figures)
     peaks = ", ".join(f"{name} {size / MIB:,.0f} MiB" for name, size in part["peak_bytes"].items())
-    return [text(f"""Torc has `{part['flags']}`, which limits the whole process. Kvrocks has as much for its cache and write buffers:
+    return [text(f"""Torc has `{part['flags']}`, a target for the whole process. Kvrocks has as much for its cache and write buffers:
                  `{part['kvrocks_flags']}`. One pipelining client adds {part['elements']:,} elements to one key, one a command and in
                  random order. The hash's values have {part['value_bytes']} bytes. Each fill is measured once, until the server is idle
                  again; bytes are `write_bytes` of `/proc/PID/io`."""),
@@ -290,10 +296,10 @@ def jobs(part: Result) -> Blocks:
     rows = []
     for case in part["cases"]:
         peer = case["rounds"][fastest_peer(case)]
-        rows += [[case["title"] + name.removeprefix("Torc"), f"{median(torc):,.0f}", f"{median(peer):,.0f}", paired(torc, peer).text(),
+        rows += [[case["title"] + name.removeprefix("Torc"), *(f"{rate:,.0f}" for rate in median_round(torc, peer)), paired(torc, peer).text(),
                   f"{cpu_us(torc):,.0f}/{cpu_us(peer):,.0f}", f"{median(torc, 'log_bytes'):,.0f}/{median(peer, 'log_bytes'):,.0f}"]
                  for name, torc in case["rounds"].items() if name.startswith("Torc")]
-    return [table(["Jobs/s", "Torc", "peer", "Torc÷peer", "CPU µs a job", "Logged bytes a job"], rows), rounds_line(part)]
+    return [table(["Jobs/s", "Torc", "peer", "Torc÷peer", "CPU µs a job", "Logged bytes a job"], rows), f"{rounds_line(part)} {MEDIAN_ROUND}"]
 
 
 def queues(part: Result) -> Blocks:
@@ -512,7 +518,8 @@ ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for eve
 def setup(machine: Result) -> Blocks:
     return [f"Machine: {machine['cores']} cores ({machine['processor']}), {machine['memory_bytes'] / MIB / 1024:.0f} GiB, "
             f"Linux {machine['linux']}, {machine['file_system']}.",
-            f"Peers: {', '.join(map(' '.join, machine['versions'].items()))}."]
+            f"Peers: {', '.join(map(' '.join, machine['versions'].items()))}.",
+            f"Commit: `{machine.get('commit', 'unknown')}`."]
 
 
 def facts(line: str) -> set[str]:
@@ -523,7 +530,7 @@ def facts(line: str) -> set[str]:
 def with_origin(body: Blocks, origin: Blocks) -> Blocks:
     """Ends a section with its origin, in the paragraph on its rounds if that is the last."""
     end = -1 if body[-1].startswith(("Load:", "Rounds:")) else len(body)
-    return [*body[:end], text(" ".join(body[end:] + origin))]
+    return [*body[:end], text(" ".join(body[end:] + origin))] if origin else body
 
 
 def table_rows(section: str) -> list[list[str]]:
@@ -548,7 +555,7 @@ def with_quotes(sections: dict[str, str]) -> str:
     def anchor(name: str) -> str:
         return SECTIONS[name][0].lower().replace(" ", "-").replace("'", "")
 
-    quotes = [quote("Synced writes/s of 200 Redis clients, against etcd with its Go client", "cluster", "write, 200 clients", "strong", "etcd"),
+    quotes = [quote(SYNCED_WRITES, "cluster", "write, 200 clients", "strong", "etcd"),
               quote("Linearizable reads/s of 200 Redis clients, against etcd with its Go client", "cluster", "read, 200 clients", "strong", "etcd"),
               quote("Puts/s through etcd's API and client, against etcd", "cluster", "write, 200 clients", "etcd API", "etcd"),
               quote("BullMQ jobs/s in one partition, against one server", "cluster-queues", "BullMQ, `PARTITIONS 1`", "Torc", "peer"),
@@ -572,8 +579,9 @@ def introduction(trial: bool) -> Blocks:
 
 def method() -> Blocks:
     return ["## Method",
-            text("""Servers take turns in rounds, in rotating order. A rate is the median of the rounds. Each round gives one ratio of
-                 two servers; a table shows the median of these ratios, and their range. If the range includes 1, the run shows no
+            text("""Servers take turns in rounds, in rotating order. Each round gives one ratio of two servers; a table shows the median
+                 of these ratios, and their range. Unless a section says otherwise, a rate is the median of that server's rounds, so
+                 dividing two rates need not give the ratio. If the range includes 1, the run shows no
                  clear difference. The column "peer" is the better of Redis and Valkey in that row."""),
             text(""""CPU µs" is the CPU time a request of all nodes and threads, in the order of the columns. Times and their ratios use
                  the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark` unless stated.
@@ -604,13 +612,12 @@ def method() -> Blocks:
 
 
 def page(results: Result, earlier: str = "") -> str:
-    """Sections that were not measured are copied from the earlier page, whose machine and peers then stay the page's."""
+    """Sections that were not measured are copied from the earlier page, whose machine, peers and commit then stay the page's."""
     machine = results["machine"]
     top, *earlier_sections = earlier.split("\n## ")
     kept = dict(section.strip().split("\n\n", 1) for section in earlier_sections)
     usual = re.findall(r"^- (.*)", top, re.MULTILINE) or setup(machine)
-    origin = [f"Commit: `{machine.get('commit', 'unknown')}`."]
-    origin += [line for line, stated in zip(setup(machine), usual) if not facts(line) <= facts(stated)]
+    origin = [line for line in setup(machine) if not any(facts(line) <= facts(stated) for stated in usual)]
     sections = {}
     for name, (heading, section) in SECTIONS.items():
         if part := results["parts"].get(name):
@@ -628,16 +635,15 @@ def page(results: Result, earlier: str = "") -> str:
 
 
 def readme(benchmarks: str, earlier: str) -> str:
-    """Replaces the text between the README's markers with the tables of the page's headline, if that is complete."""
+    """Replaces the text between the README's markers with some wins and losses of the page's headline, if that is complete."""
     top, section, *_ = benchmarks.split("\n## ")
     if UNMEASURED in section or INCOMPLETE in section:
         return earlier
-    rates, *quotes = (block for block in section.split("\n\n") if block.startswith("| "))
-    rows = ([load, peer, ratio] for load, peer, _, _, ratio, _ in table_rows(rates)[1:])
-    waits = ", except with `WAITAOF`" if "WAITAOF" in rates else ""
+    rows = [[load, cells[0], cells[3]] for load, *cells in table_rows(section) if load in README_ROWS]
+    rows += [["Three nodes: synced writes, 200 clients", "etcd", cells[2]] for load, *cells in table_rows(section) if SYNCED_WRITES in load and cells[2]]
     cores = re.findall(r"Machine:\s(\d+)", top + section)[-1]
     blocks = [table(["Load", "Peer", "Throughput, Torc÷peer (range)"], rows, labels=2),
-              text(f"""In [these benchmarks](docs/reference/BENCHMARKS.md), 50 clients and all servers share {cores} cores, and files are in the page
-                   cache. On three nodes the peer above replicates asynchronously{waits}; etcd is the peer with Torc's guarantees."""),
-              *(block.replace("](#", "](docs/reference/BENCHMARKS.md#") for block in quotes)]
+              text(f"""Above 1, Torc is faster. Clients and servers share {cores} cores. On three nodes Torc and etcd reply when a majority
+                   has synced a write, while the other peer waits for no replica. [All benchmarks](docs/reference/BENCHMARKS.md) include
+                   job queues, failover and data beyond memory.""")]
     return "\n\n".join([earlier.partition(README_BEGIN)[0] + README_BEGIN, *blocks, README_END + earlier.partition(README_END)[2]])

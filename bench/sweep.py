@@ -67,7 +67,7 @@ GROUPS = [
     Group([f"SADD set:K {each('member:{n}')}", f"SADD other:K {each('member:{n}', first=50)}", f"SADD integers:K {each('1{n}')}"], {
         "SISMEMBER": "SISMEMBER set:N member:N", "SISMEMBER of integers": "SISMEMBER integers:N 1N", "SMEMBERS of 100": "SMEMBERS set:N",
         "SADD and SREM": "SADD set:K new ; SREM set:K new", "SRANDMEMBER": "SRANDMEMBER set:N", "SINTER of two": "SINTER set:N other:N",
-        "SUNION of two": "SUNION set:N other:N"}),
+        "SUNION of two": "SUNION set:N other:N", "SUNION of integers": "SUNION integers:N integers:N"}),
     Group([f"ZADD zset:K {each('{i} member:{n}')}", *FRACTIONS, f"GEOADD places:K {each('{degrees} {degrees} place:{n}')}"], {
         "ZSCORE": "ZSCORE zset:N member:N", "ZRANK": "ZRANK zset:N member:N", "ZRANGE of 10": "ZRANGE zset:N 0 9 REV WITHSCORES",
         "ZRANGE of 100 with fractional scores": "ZRANGE fractions:N 0 -1 WITHSCORES", "ZADD": "ZADD zset:N N member:N",
@@ -79,6 +79,7 @@ GROUPS = [
         "XADD and XREADGROUP": "XADD jobs:K MAXLEN ~ 100 * field VALUE ; XREADGROUP GROUP workers one COUNT 1 NOACK STREAMS jobs:K >"}),
     Group(hyperloglogs(10_000), {"PFCOUNT": "PFCOUNT hll:N", "PFCOUNT of three keys": "PFCOUNT hll:N hll:N hll:N"}),
     Group(hyperloglogs(10_000), {"PFADD, dense": "PFADD hll:N N:N:N"}, requests=400_000),
+    Group([*hyperloglogs(10_000), "SADD set member"], {"PFADD, dense, on a node with collections": "PFADD hll:N N:N:N"}, requests=400_000),
     Group(hyperloglogs(100), {"PFADD, sparse": "PFADD hll:N N:N:N"}, requests=80_000),
     Group([], {"three nodes as one Redis: MULTI of INCR and EXPIRE": MULTI}, STRINGS, cluster=TorcAsOneRedis),
     Group([], {"three nodes: script of INCR and EXPIRE": LIMITER, "three nodes: LPUSH and BRPOP": "LPUSH queue:K VALUE ; BRPOP queue:K 10"},
