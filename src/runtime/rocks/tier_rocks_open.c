@@ -19,7 +19,8 @@
 #include "rocks/tier_rocks_private.h"
 
 #define SST_FILE_BYTES       (64u << 20) /* of those that compaction writes */
-#define LEVEL_BASE_BYTES     (1024u << 20)
+#define LEVEL_BASE_BYTES_MAX (1024u << 20)
+#define LEVEL_BASE_CACHES    8
 #define META_MEMTABLE_BYTES  (1u << 20)
 #define MANIFEST_AHEAD_BYTES (64u << 10) /* 4 MiB by default: the most that a start takes */
 #define BLOCK_BYTES          4096
@@ -76,7 +77,6 @@ static void options_compaction(struct tier_rocks *r, rocksdb_options_t *options,
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
     rocksdb_options_set_level0_file_num_compaction_trigger(options, LEVEL0_COMPACT_FILES);
     rocksdb_options_set_target_file_size_base(options, SST_FILE_BYTES);
-    rocksdb_options_set_max_bytes_for_level_base(options, LEVEL_BASE_BYTES);
     rocksdb_options_set_max_background_jobs(options, threads + 1);
     rocksdb_env_set_background_threads(r->env, threads);
     rocksdb_env_set_high_priority_background_threads(r->env, 1);
@@ -103,6 +103,16 @@ static rocksdb_options_t *options_by_text(void)
     return options;
 }
 
+/* Each compaction of level 0 rewrites the level below it. A node with little memory flushes small
+ * files, so that level must be small too. */
+static uint64_t level_base_bytes(uint64_t cache_bytes)
+{
+    if (cache_bytes >= LEVEL_BASE_BYTES_MAX / LEVEL_BASE_CACHES)
+        return LEVEL_BASE_BYTES_MAX;
+    uint64_t bytes = cache_bytes * LEVEL_BASE_CACHES;
+    return bytes > SST_FILE_BYTES ? bytes : SST_FILE_BYTES;
+}
+
 static rocksdb_options_t *options_make(struct tier_rocks *r, const struct tier_rocks_options *o)
 {
     rocksdb_options_t *options = options_by_text();
@@ -122,6 +132,7 @@ static rocksdb_options_t *options_make(struct tier_rocks *r, const struct tier_r
     rocksdb_options_set_stats_dump_period_sec(options, 0);
     rocksdb_options_set_stats_persist_period_sec(options, 0);
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
+    rocksdb_options_set_max_bytes_for_level_base(options, level_base_bytes(o->cache_bytes));
     options_table(r, options);
     rocks_purge_options(options);
     rocks_large_options(options);
