@@ -5,14 +5,14 @@ from server import Server
 
 
 class RedisCluster:
-    """Three redis-servers with a third of the slots each. `start` makes a server from its flags."""
+    """Masters with equal shares of the slots. `start` makes a server from its flags."""
 
-    def __init__(self, start=lambda *flags: Server(redis=True, extra=flags)):
+    def __init__(self, start=lambda *flags: Server(redis=True, extra=flags), masters=3):
         self._start = lambda: start("--cluster-enabled", "yes", "--cluster-node-timeout", "5000")
-        self.nodes = [self._start() for _ in range(3)]
+        self.nodes = [self._start() for _ in range(masters)]
         for index, node in enumerate(self.nodes):
             with node.connect() as conn:
-                first, last = index * 16384 // 3, (index + 1) * 16384 // 3 - 1
+                first, last = index * 16384 // masters, (index + 1) * 16384 // masters - 1
                 conn.must("CLUSTER", "SET-CONFIG-EPOCH", index + 1)  # resolving equal epochs could undo a migration
                 conn.must("CLUSTER", "ADDSLOTSRANGE", str(first), str(last))
                 conn.must("CLUSTER", "MEET", "127.0.0.1", str(self.nodes[0].port), str(self.nodes[0].bus_port))

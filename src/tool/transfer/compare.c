@@ -322,10 +322,30 @@ static int compare_node(struct comparison *c, size_t node, struct failure *failu
     int st;
     do {
         REPLY_AUTO struct resp_reply page = {0};
-        st = masters_scan(c->source, node, c->database, c->args->match, &cursor, failure, &page);
+        st = masters_scan(c->source, node, c->database, "MATCH", c->args->match, &cursor, failure,
+                          &page);
         if (st == 0)
             st = masters_read(c->source, c->database, &page.items[1], compare_at, c, failure);
     } while (st == 0 && strcmp(cursor.text, "0") != 0);
+    return st;
+}
+
+/* A migrating key would escape if its importer were scanned before its owner. So importers come
+ * last, and a slot that migrates from one of them to an earlier one is stale. */
+static int compare_nodes(struct comparison *c, struct failure *failure)
+{
+    struct masters *m = c->source;
+    bool imports[REDIS_SOURCE_NODES_MAX] = {0};
+    int st = 0;
+    for (size_t slot = 0; slot < REDIS_SOURCE_SLOTS; slot++)
+        imports[m->map.importer[slot]] |= m->map.importer[slot] != m->map.owner[slot];
+    for (size_t slot = 0; slot < REDIS_SOURCE_SLOTS; slot++)
+        m->is_stale[slot] |=
+            imports[m->map.owner[slot]] && m->map.importer[slot] < m->map.owner[slot];
+    for (size_t i = 0; st == 0 && i < m->count; i++)
+        st = m->map.serves[i] && !imports[i] ? compare_node(c, i, failure) : 0;
+    for (size_t i = 0; st == 0 && i < m->count; i++)
+        st = imports[i] ? compare_node(c, i, failure) : 0;
     return st;
 }
 
@@ -335,8 +355,8 @@ static int compare_database(struct comparison *c, const char *name, struct failu
     c->database = name;
     snprintf(c->key_title, sizeof(c->key_title), "database %s: key", name);
     int st = c->args->all ? keyspaces_use(c->target.client, name, false, failure, &created) : 0;
-    for (size_t i = 0; st == 0 && i < c->source->count; i++)
-        st = c->source->map.serves[i] ? compare_node(c, i, failure) : 0;
+    if (st == 0)
+        st = compare_nodes(c, failure);
     return st < 0 ? st : scan_names(&c->target, c->args->match, compare_extra_keys, c, failure);
 }
 

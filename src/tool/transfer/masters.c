@@ -231,13 +231,14 @@ bool masters_take_cursor(const struct resp_reply *page, struct masters_cursor *r
     return true;
 }
 
-int masters_scan(struct masters *m, size_t node, const char *database, const char *match,
-                 struct masters_cursor *cursor, struct failure *failure, struct resp_reply *page)
+int masters_scan(struct masters *m, size_t node, const char *database, const char *filter,
+                 const char *value, struct masters_cursor *cursor, struct failure *failure,
+                 struct resp_reply *page)
 {
-    const char *scan[] = {"SCAN", cursor->text, "COUNT", "1000", "MATCH", match};
+    const char *scan[] = {"SCAN", cursor->text, "COUNT", "1000", filter, value};
     int st = masters_use(m, node, database, failure);
     if (st == 0)
-        st = client_call_words(&m->nodes[node]->client, failure, page, match != NULL ? 6 : 4, scan);
+        st = client_call_words(&m->nodes[node]->client, failure, page, value != NULL ? 6 : 4, scan);
     return st < 0 || masters_take_cursor(page, cursor) ? st
                                                        : unexpected(m, node, "SCAN", page, failure);
 }

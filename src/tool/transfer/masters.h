@@ -40,9 +40,11 @@ int masters_call(struct masters *m, size_t node, size_t argc, const char *const 
 struct masters_cursor {
     char text[64]; /* "0" at the start and at the end */
 };
-/* One SCAN of a node. The names are in page->items[1]. Free *page after a failure, too. */
-int masters_scan(struct masters *m, size_t node, const char *database, const char *match,
-                 struct masters_cursor *cursor, struct failure *failure, struct resp_reply *page);
+/* One SCAN of a node, with the option `filter` unless its `value` is NULL. The names are in
+ * page->items[1]. Free *page after a failure, too. */
+int masters_scan(struct masters *m, size_t node, const char *database, const char *filter,
+                 const char *value, struct masters_cursor *cursor, struct failure *failure,
+                 struct resp_reply *page);
 /* Takes the cursor from a reply to SCAN. Returns false if it is no such reply. */
 bool masters_take_cursor(const struct resp_reply *page, struct masters_cursor *ret_cursor);
 

@@ -14,6 +14,7 @@
 #include "transfer/bulk.h"
 #include "transfer/dry_run.h"
 #include "transfer/import_libraries.h"
+#include "transfer/left_behind.h"
 #include "transfer/redis_source.h"
 
 #define SHOWN_ERRORS_MAX  10
@@ -282,6 +283,8 @@ int migrate_redis_run(const struct args *args, struct client *target)
         fputs("torc: the collections that were under way may be incomplete: copy again.\n", stderr);
     if (st == 0 || m.counts.keys > 0)
         print_summary(&m, st == 0);
+    if (st == 0 && args->match == NULL)
+        left_behind_tell(&m.source->client, target);
     redis_source_close(m.source);
     bulk_free(m.bulk);
     sink_free(m.sink);

@@ -175,8 +175,9 @@ static int receive_info(struct scan *s, struct slice key, struct key_info *ret_i
     if (st < 0)
         return st;
     info.expiry = reply.integer;
-    if (s->times != SCAN_TIMES_TOLD && info.expiry >= 0) /* now, since the visitor may be slow */
-        info.expiry += (int64_t)wall_ms();
+    if (s->times != SCAN_TIMES_TOLD && info.expiry >= 0 && /* now, since the visitor may be slow */
+        __builtin_add_overflow(reply.integer, wall_ms(), &info.expiry))
+        info.expiry = INT64_MAX;
     *ret_info = info;
     return 0;
 }

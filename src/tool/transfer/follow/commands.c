@@ -31,7 +31,7 @@ static int take_count(struct slice *in, uint8_t kind, size_t max, size_t *ret_co
 static void finish_words(struct command_words *w)
 {
     buffer_reserve(&w->memory, SPARE_WORDS * sizeof(struct slice));
-    w->trim_may_differ = false;
+    w->stream_may_differ = false;
     w->argv = (void *)w->memory.data;
     w->argc = w->memory.len / sizeof(struct slice);
 }
@@ -206,7 +206,7 @@ static void adapt_trimming(struct command_words *w)
         else
             break;
     }
-    w->trim_may_differ = (by_exact_id && (acked || delref)) || (by_length && acked);
+    w->stream_may_differ = (by_exact_id && (acked || delref)) || (by_length && acked);
 }
 
 static struct time_place adapt_restore(struct command_words *w)
@@ -237,6 +237,7 @@ static struct time_place adapt(struct command_words *w)
         return adapt_restore(w);
     if (is(w, 0, "xadd") || is(w, 0, "xtrim"))
         adapt_trimming(w);
+    w->stream_may_differ |= is(w, 0, "xdelex");
     if (may_be_delivery(w))
         turn_into_script(w, deliver_script);
     for (size_t i = 0; i < ARRAY_SIZE(forms); i++) {

@@ -13,10 +13,8 @@ struct command_words { /* all zero at first; the caller frees `memory` */
     struct slice *argv;
     size_t argc;
     struct buffer memory;
-    char time[24]; /* the text of a rewritten argument */
-    /* Set by commands_adapt(). Redis 8.8 replicates MINID ~ with DELREF or ACKED as MINID = with
-     * too low an id. Its MAXLEN with ACKED may stop early, at the end of one of its nodes. */
-    bool trim_may_differ;
+    char time[24];          /* the text of a rewritten argument */
+    bool stream_may_differ; /* set by commands_adapt(); see recheck.h */
 };
 
 /* Both take from the start of *in, and leave it unchanged on failure: ST_AGAIN if more bytes are

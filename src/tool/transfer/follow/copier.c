@@ -46,6 +46,20 @@ int copier_call(struct copier *c, int database, size_t argc, const struct slice 
     return st;
 }
 
+int copier_select(struct copier *c, int database, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply pong = {0};
+    return copier_call(c, database, 1, (struct slice[]){slice_str("PING")}, failure, &pong);
+}
+
+void copier_tell_left_out(const struct copier *c)
+{
+    if (c->mirror->applier.empty_replies > 0) /* of XCLAIM */
+        fputs("torc: pending entries are left out if their stream no longer has the entry. "
+              "--verify names those streams.\n",
+              stderr);
+}
+
 /* --- keys --- */
 
 static int end_unit(struct copier *c, struct failure *failure)
@@ -166,19 +180,21 @@ static void on_skipped(void *ctx, struct slice key, const char *type)
 static int copy_batch(void *ctx, struct masters_batch *b, struct failure *failure)
 {
     struct copy *k = ctx;
+    struct tracker *tracker = k->copier->tracker;
     struct failure why;
     int st = k->reason == COPIER_EXTRA ? masters_keep_missing(b, failure) : 0;
     if (st < 0 || b->keys.count == 0)
         return st;
     b->from.skipped = on_skipped;
     k->found = map_create(0);
-    st = tracker_check(k->copier->tracker, b->node, failure);
+    if (tracker != NULL)
+        st = tracker_check(tracker, b->node, failure);
     if (st == 0)
         st = scan_keys(&b->from, &b->keys, on_entry, k, failure);
     if (st == 0 && k->skipped.status < 0)
         st = (*failure = k->skipped).status;
-    if (st == 0 && map_count(k->found) < b->keys.count)
-        st = tracker_check(k->copier->tracker, b->node, failure);
+    if (st == 0 && tracker != NULL && map_count(k->found) < b->keys.count)
+        st = tracker_check(tracker, b->node, failure);
     for (size_t i = 0; st == 0 && i < b->keys.count; i++)
         if (map_get(k->found, resp_reply_text(&b->keys.items[i])) == NULL)
             st = delete_key(k, resp_reply_text(&b->keys.items[i]), failure);
@@ -216,16 +232,7 @@ void copier_postpone_busy(struct copier *c, const struct names *changed)
 
 /* --- libraries --- */
 
-static void free_libraries(struct map *libraries)
-{
-    struct slice name;
-    void *code;
-    for (size_t at = 0; libraries != NULL && map_next(libraries, &at, &name, &code);)
-        free(code);
-    map_free(libraries);
-}
-
-static int list_libraries(struct masters *m, size_t node, struct map *libraries,
+static int list_libraries(struct masters *m, size_t node, struct names *names, struct names *codes,
                           struct failure *failure)
 {
     REPLY_AUTO struct resp_reply list = {0};
@@ -236,9 +243,14 @@ static int list_libraries(struct masters *m, size_t node, struct map *libraries,
         return scan_unexpected(&from, "FUNCTION LIST", &list, failure);
     for (size_t i = 0; i < list.count; i++) {
         const char *name = fields_text(&list.items[i], "library_name");
-        const char *code = fields_text(&list.items[i], "library_code");
-        MEM_AUTO char *other = map_put(libraries, slice_str(name), mem_strdup(code));
-        if (other != NULL && strcmp(other, code) != 0)
+        const struct resp_reply *code = fields_get(&list.items[i], "library_code");
+        if (code == NULL || code->type != RESP_REPLY_STRING)
+            return scan_unexpected(&from, "FUNCTION LIST", &list, failure);
+        names_add(names, slice_str(name));
+        names_add(codes, resp_reply_text(code));
+        if (codes->has_overflowed)
+            return failure_set(failure, ST_LIMIT, "the source's libraries are too large.");
+        if (names_count(codes) > names_count(names))
             return failure_set(failure, ST_CLOSED,
                                "the source's masters have different code for library %.100s: load "
                                "the same on all.",
@@ -247,35 +259,31 @@ static int list_libraries(struct masters *m, size_t node, struct map *libraries,
     return st;
 }
 
+/* After any change all are loaded again, since a function may have moved to another library. */
 int copier_copy_libraries(struct copier *c, struct failure *failure)
 {
     struct applier *applier = &c->mirror->applier;
-    struct map *now = map_create(0), *old = c->libraries;
-    struct slice function = slice_str("FUNCTION"), name;
-    void *code;
+    __attribute__((cleanup(names_clear))) struct names names = {0}, codes = {0};
+    struct slice function = slice_str("FUNCTION"), text;
     int st = 0;
     for (size_t i = 0; st == 0 && i < c->masters->count; i++)
-        st = c->masters->map.serves[i] ? list_libraries(c->masters, i, now, failure) : 0;
-    if (st < 0) {
-        free_libraries(now);
+        st = c->masters->map.serves[i] ? list_libraries(c->masters, i, &names, &codes, failure) : 0;
+    bool is_same = names_count(&codes) == names_count(&c->library_codes);
+    for (size_t at = 0; names_next(&codes, &at, &text);)
+        is_same &= names_has(&c->library_codes, text);
+    if (st < 0 || is_same)
         return st;
-    }
-    for (size_t at = 0; old != NULL && map_next(old, &at, &name, &code);) {
-        const char *kept = map_get(now, name);
-        if (kept == NULL || strcmp(kept, code) != 0) /* a function may have changed its library */
-            applier_add(applier, APPLIER_OWN_KEYSPACE, 3,
-                        (struct slice[]){function, slice_str("DELETE"), name});
-    }
-    for (size_t at = 0; map_next(now, &at, &name, &code);) {
-        const char *loaded = old != NULL ? map_get(old, name) : NULL;
-        const struct slice load[] = {function, slice_str("LOAD"), slice_str("REPLACE"),
-                                     slice_str(code)};
-        if (loaded == NULL || strcmp(loaded, code) != 0)
-            applier_add(applier, APPLIER_OWN_KEYSPACE, ARRAY_SIZE(load), load);
-    }
+    for (size_t at = 0; names_next(&c->library_names, &at, &text);)
+        applier_add(applier, APPLIER_OWN_KEYSPACE, 3,
+                    (struct slice[]){function, slice_str("DELETE"), text});
+    for (size_t at = 0; names_next(&codes, &at, &text);)
+        applier_add(applier, APPLIER_OWN_KEYSPACE, 4,
+                    (struct slice[]){function, slice_str("LOAD"), slice_str("REPLACE"), text});
     applier_end_unit(applier);
-    free_libraries(old);
-    c->libraries = now;
+    names_clear(&c->library_names);
+    names_clear(&c->library_codes);
+    names_move(&c->library_names, &names, 0);
+    names_move(&c->library_codes, &codes, 0);
     return 0;
 }
 
@@ -284,5 +292,6 @@ void copier_done(struct copier *c)
     names_clear(&c->postponed);
     names_clear(&c->streams);
     names_clear(&c->large);
-    free_libraries(c->libraries);
+    names_clear(&c->library_names);
+    names_clear(&c->library_codes);
 }

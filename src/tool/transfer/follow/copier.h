@@ -17,7 +17,7 @@ enum copier_reason {
 struct copier { /* all zero at first, but for the first five */
     struct mirror *mirror;
     struct masters *masters;
-    struct tracker *tracker;
+    struct tracker *tracker;        /* NULL: the caller notices a restart of the source */
     void (*on_progress)(void *ctx); /* after each batch of writes */
     void *ctx;
 
@@ -29,8 +29,8 @@ struct copier { /* all zero at first, but for the first five */
     bool has_failed; /* Torc has failed, and the applier has given up: don't try again */
 
     /* Private: */
-    struct names large;    /* were copied once for a change */
-    struct map *libraries; /* that were loaded: the code of each name */
+    struct names large;                        /* were copied once for a change */
+    struct names library_names, library_codes; /* that were loaded */
 };
 
 /* The writes may still be queued afterwards. */
@@ -42,6 +42,10 @@ int copier_flush(struct copier *c, struct failure *failure);
 /* applier_call(), for a database of the source. */
 int copier_call(struct copier *c, int database, size_t argc, const struct slice *argv,
                 struct failure *failure, struct resp_reply *ret_reply);
+/* Connects to Torc, and selects the database's keyspace. */
+int copier_select(struct copier *c, int database, struct failure *failure);
+/* Warns if pending entries were left out since the applier's `empty_replies` was reset. */
+void copier_tell_left_out(const struct copier *c);
 /* Queues the loads and deletes that give Torc the libraries of all masters. */
 int copier_copy_libraries(struct copier *c, struct failure *failure);
 void copier_done(struct copier *c);

@@ -66,6 +66,11 @@ int mirror_admit(struct mirror *m, int database, struct failure *failure)
     return st;
 }
 
+bool mirror_has_admitted(const struct mirror *m, int database)
+{
+    return m->is_known[database] && mirror_follows(m, database);
+}
+
 int mirror_begin(struct mirror *m, struct failure *failure)
 {
     int st = m->args->all ? 0 : mirror_admit(m, m->only_database, failure);
@@ -135,12 +140,12 @@ static int add_write(struct mirror *m, struct failure *failure)
                 "torc: the source ran %.*s, and Torc may order or choose its elements differently. "
                 "Check the move with --verify.\n",
                 (int)w->argv[0].len, (const char *)w->argv[0].data);
-    if (w->trim_may_differ && !m->has_warned_of_trim)
-        fputs(
-            "torc: WARNING: the source trims a stream with ACKED or DELREF, which it may replicate "
-            "inexactly. Torc may then keep other old entries. Check the move with --verify.\n",
-            stderr);
-    m->has_warned_of_trim |= w->trim_may_differ;
+    if (w->stream_may_differ && !m->streams_may_differ)
+        fputs("torc: WARNING: the source uses XDELEX, ACKED or DELREF, which it may replicate "
+              "inexactly. So all streams are compared at the end, which lengthens the writers' "
+              "pause. The source's user needs ~* +@read +select for that.\n",
+              stderr);
+    m->streams_may_differ |= w->stream_may_differ;
     bool builds = evictions_write_builds(w->argc, w->argv, &m->deleted);
     st = mirror_write(m, m->database, builds, w->argc, w->argv, failure);
     if (st < 0)
@@ -186,7 +191,7 @@ static int on_flushall(struct mirror *m, struct failure *failure)
 {
     const struct slice flushdb = slice_str("FLUSHDB");
     for (int database = 0; database < MIRROR_DATABASES; database++)
-        if (m->is_known[database] && mirror_follows(m, database))
+        if (mirror_has_admitted(m, database))
             applier_add(&m->applier, mirror_target(m, database), 1, &flushdb);
     m->writes++;
     return 0;
@@ -363,7 +368,7 @@ int mirror_release(struct mirror *m, enum held_scope scope, struct failure *fail
         return 0;
     int st = 0;
     for (int database = 0; st == 0 && database < MIRROR_DATABASES; database++) {
-        if (!m->is_known[database] || !mirror_follows(m, database))
+        if (!mirror_has_admitted(m, database))
             continue;
         REPLY_AUTO struct resp_reply pong = {0};
         m->held.database = database;

@@ -16,17 +16,17 @@ struct mirror { /* all zero at first, but for the first three */
     struct applier applier;
 
     struct held held;
-    uint64_t keys;     /* of the snapshot */
-    uint64_t writes;   /* of the stream, of which: */
-    uint64_t deletes;  /* could be expiries, which go on when all writers have stopped */
-    uint64_t inexact;  /* commands_may_differ() */
-    uint64_t messages; /* of PUBLISH, which are left out */
-    bool has_getack;   /* the source has asked for an acknowledgement; the caller resets it */
+    uint64_t keys;           /* of the snapshot */
+    uint64_t writes;         /* of the stream, of which: */
+    uint64_t deletes;        /* could be expiries, which go on when all writers have stopped */
+    uint64_t inexact;        /* commands_may_differ() */
+    uint64_t messages;       /* of PUBLISH, which are left out */
+    bool has_getack;         /* the source has asked for an acknowledgement; the caller resets it */
+    bool streams_may_differ; /* recheck.h */
 
     /* Private: */
     int database;           /* that the source has selected */
     bool has_own_libraries; /* Torc had some before the move */
-    bool has_warned_of_trim;
     bool is_known[MIRROR_DATABASES];
     struct evictions evictions[MIRROR_DATABASES];
     struct buffer deleted;  /* for evictions_write_builds() */
@@ -53,6 +53,7 @@ bool mirror_follows(const struct mirror *m, int database);
 int mirror_target(const struct mirror *m, int database); /* its name for the applier */
 /* Call it before each write to a database. One that is not followed is named, once. */
 int mirror_admit(struct mirror *m, int database, struct failure *failure);
+bool mirror_has_admitted(const struct mirror *m, int database); /* and follows it */
 /* Adds a write as it is. `builds` is as in evictions.h. */
 int mirror_write(struct mirror *m, int database, bool builds, size_t argc, const struct slice *argv,
                  struct failure *failure);

@@ -15,7 +15,10 @@
 #include "transfer/follow/forecast.h"
 #include "transfer/follow/mirror.h"
 #include "transfer/follow/receiver.h"
+#include "transfer/follow/recheck.h"
 #include "transfer/follow/rounds.h"
+#include "transfer/follow/thread.h"
+#include "transfer/left_behind.h"
 
 #define READ_BYTES ((size_t)1 << 20)
 #define BATCH_EVERY_MS \
@@ -36,7 +39,8 @@ struct move {
     struct masters *masters; /* for the rounds and --verify; or NULL */
     struct rounds rounds;
     bool follows_keys;
-    uint64_t backlog_ms; /* note_backlog() */
+    uint64_t xdelex_calls; /* of the source, before its snapshot */
+    uint64_t backlog_ms;   /* note_backlog() */
     bool has_fallen_behind;
 
     /* The main thread blocks while a server hangs, so the watchdog reports the lag then. */
@@ -82,8 +86,9 @@ static int pause_until(uint64_t until_ms, struct failure *failure)
 }
 
 /* Copies the mirror's counts for reports. */
-static void note_progress(struct move *m)
+static void note_progress(void *ctx)
 {
+    struct move *m = ctx;
     pthread_mutex_lock(&m->lock);
     m->keys = m->mirror.keys;
     m->writes = m->mirror.writes;
@@ -151,6 +156,18 @@ static int ask_info(struct move *m, const char *section, struct failure *failure
     if (st == 0)
         st = client_call_words(client, failure, ret_info, 2, (const char *[]){"INFO", section});
     m->asks_source = false;
+    return st;
+}
+
+/* The count is 0 if the source hides its statistics. */
+static int ask_xdelex_calls(struct move *m, struct failure *failure, uint64_t *ret_calls)
+{
+    static const char field[] = "\ncmdstat_xdelex:calls=";
+    REPLY_AUTO struct resp_reply info = {0};
+    int st = ask_info(m, "commandstats", failure, &info);
+    const char *at = info.data != NULL ? strstr((const char *)info.data, field) : NULL;
+    if (st == 0)
+        *ret_calls = at != NULL ? strtoull(at + strlen(field), NULL, 10) : 0;
     return st;
 }
 
@@ -376,6 +393,30 @@ static int catch_up(struct move *m, struct failure *failure)
     return st == 0 && asked < 0 ? (*failure = why).status : st;
 }
 
+/* Fails if the source has taken more than `changes` writes that can't be expiries. */
+static int confirm_quiet(struct move *m, uint64_t changes, struct failure *failure)
+{
+    int st = catch_up(m, failure);
+    if (st == 0 && m->mirror.writes - m->mirror.deletes > changes)
+        return failure_set(failure, ST_AGAIN,
+                           "interrupted while the source still takes writes, so the two differ.");
+    return st;
+}
+
+static int confirm_streams(struct move *m, uint64_t changes, struct failure *failure)
+{
+    uint64_t calls = 0;
+    int st = ask_xdelex_calls(m, failure, &calls);
+    if (st < 0 || (calls == m->xdelex_calls && !m->mirror.streams_may_differ))
+        return st;
+    m->masters = masters_create(m->source, false);
+    struct copier copier = {
+        .mirror = &m->mirror, .masters = m->masters, .on_progress = note_progress, .ctx = m};
+    st = recheck_streams(&copier, failure);
+    copier_done(&copier);
+    return st < 0 ? st : confirm_quiet(m, changes, failure);
+}
+
 static int finish(struct move *m, struct failure *failure)
 {
     uint64_t began_ms = now_ms();
@@ -384,10 +425,14 @@ static int finish(struct move *m, struct failure *failure)
     if (st == 0)
         st = pause_until(began_ms + QUIET_MS, failure);
     if (st == 0)
-        st = catch_up(m, failure);
-    if (st == 0 && m->mirror.writes - m->mirror.deletes > changes)
-        return failure_set(failure, ST_AGAIN,
-                           "interrupted while the source still takes writes, so the two differ.");
+        st = confirm_quiet(m, changes, failure);
+    if (st == 0)
+        st = confirm_streams(m, changes, failure);
+    if (st == 0)
+        st = redis_source_check_slots(m->source, failure);
+    if (st == 0 && m->source->slots_moved) /* a replica sees a migrated key as deleted */
+        return failure_set(failure, ST_INVALID,
+                           "slots have left the master that was followed, so keys may be missing.");
     return st < 0 ? st : mirror_check_evictions(&m->mirror, EVICTIONS_END, failure);
 }
 
@@ -473,16 +518,12 @@ static int begin_keys(struct move *m, const char *reason, struct failure *failur
 
 static int copy_changes(struct move *m, struct failure *failure)
 {
-    sigset_t all, before;
     note_progress(m);
     m->is_watched = true;
-    sigfillset(&all);
-    pthread_sigmask(SIG_BLOCK, &all, &before); /* signals must wake this thread */
-    int err = pthread_create(&m->watchdog, NULL, report_stalls, m);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (err != 0)
-        return failure_errno(failure, err, "can't start", "a thread");
-    int st = (m->follows_keys ? copy_keys : copy_stream)(m, failure);
+    int st = thread_start(report_stalls, m, failure, &m->watchdog);
+    if (st < 0)
+        return st;
+    st = (m->follows_keys ? copy_keys : copy_stream)(m, failure);
     m->is_watched = false;
     pthread_join(m->watchdog, NULL);
     m->reported_equal = st == 0;
@@ -556,7 +597,11 @@ static int begin_move(struct move *m, struct failure *failure)
             "torc: %s\ntorc: following its only master as a replica. Move no slots meanwhile.\n",
             failure->text);
     }
-    st = forecast_warn(&m->mirror, &m->source->client, failure);
+    st = redis_source_use(m->source, 0, "0", failure);
+    if (st == 0)
+        st = forecast_warn(&m->mirror, &m->source->client, failure);
+    if (st == 0)
+        st = ask_xdelex_calls(m, failure, &m->xdelex_calls);
     if (st == 0)
         st = copy_snapshot(m, failure);
     if (st != ST_DENIED || !m->receiver.has_failed || m->receiver.has_snapshot ||
@@ -574,6 +619,7 @@ static int run_move(struct move *m, struct failure *failure)
     int st = mirror_begin(&m->mirror, failure);
     if (st < 0)
         return st;
+    left_behind_tell(&m->source->client, m->mirror.applier.client);
     catch_signals();
     st = begin_move(m, failure);
     if (st == 0)

@@ -2,13 +2,13 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/number.h"
 #include "transfer/follow/retry.h"
+#include "transfer/follow/thread.h"
 #include "transfer/redis_source.h"
 
 #define ACK_EVERY_MS   100
@@ -171,19 +171,16 @@ static void close_events(struct receiver *r)
 
 int receiver_start(struct receiver *r, struct failure *failure)
 {
-    sigset_t all, before;
-    sigfillset(&all);
-    pthread_sigmask(SIG_BLOCK, &all, &before); /* signals must wake the caller's thread */
     r->is_running = true;
     r->asked_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     r->answered_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    int err =
-        r->asked_fd < 0 || r->answered_fd < 0 ? errno : pthread_create(&r->thread, NULL, run, r);
-    if (err != 0)
+    int st = r->asked_fd < 0 || r->answered_fd < 0
+                 ? failure_errno(failure, errno, "can't start", "a thread")
+                 : thread_start(run, r, failure, &r->thread);
+    if (st < 0)
         close_events(r);
-    r->is_running = err == 0;
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    return err != 0 ? failure_errno(failure, err, "can't start", "a thread") : 0;
+    r->is_running = st == 0;
+    return st;
 }
 
 void receiver_stop(struct receiver *r)

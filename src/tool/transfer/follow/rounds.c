@@ -131,7 +131,7 @@ static int scan_page(struct rounds *r, const struct database *d, struct failure 
     const struct slice scan[] = {slice_str("SCAN"), slice_str(cursor.text), slice_str("COUNT"),
                                  slice_str("1000")};
     int st = of_torc ? copier_call(&r->copier, d->number, ARRAY_SIZE(scan), scan, failure, &page)
-                     : masters_scan(r->copier.masters, r->pass.node, d->name, NULL, &cursor,
+                     : masters_scan(r->copier.masters, r->pass.node, d->name, NULL, NULL, &cursor,
                                     failure, &page);
     if (st < 0)
         return st;
@@ -243,17 +243,10 @@ static int check_streams_at(void *ctx, struct masters_batch *b, struct failure *
     return st;
 }
 
-static int select_in_torc(struct rounds *r, const struct database *d, struct failure *failure)
-{
-    REPLY_AUTO struct resp_reply pong = {0};
-    return copier_call(&r->copier, d->number, 1, (struct slice[]){slice_str("PING")}, failure,
-                       &pong);
-}
-
 static int check_streams(struct rounds *r, const struct database *d, struct resp_reply *keys,
                          struct failure *failure)
 {
-    int st = select_in_torc(r, d, failure);
+    int st = copier_select(&r->copier, d->number, failure);
     return st < 0 ? st
                   : masters_read(r->copier.masters, d->name, keys, check_streams_at, r, failure);
 }
@@ -335,7 +328,7 @@ int rounds_next(struct rounds *r, struct failure *failure)
 static int count_late_writes(struct rounds *r, const struct database *d, struct resp_reply *keys,
                              struct failure *failure)
 {
-    int st = select_in_torc(r, d, failure);
+    int st = copier_select(&r->copier, d->number, failure);
     return st < 0
                ? st
                : compare_count_changed(r->copier.masters, d->name, r->copier.mirror->applier.client,
@@ -347,6 +340,8 @@ static int copy_rest(struct rounds *r, struct failure *failure)
     struct copier *c = &r->copier;
     int st = copier_flush(c, failure);
     names_move(&r->changed, &c->postponed, 0);
+    if (r->facts.silent_writes > 0) /* all streams with pending entries are copied again */
+        c->mirror->applier.empty_replies = 0;
     if (r->facts.silent_writes > 0 && c->streams.has_overflowed)
         mark_all_stale(c->masters);
     else if (r->facts.silent_writes > 0 && st == 0)
@@ -380,8 +375,8 @@ static int try_finish(struct rounds *r, uint64_t quiet_ms, struct failure *failu
         st = poll_agreed(r, failure);
     if (st < 0 || needs_pass(r))
         return st;
-    if (r->facts.migrations !=
-        migrations) /* MIGRATE shifts expiry times, so it looks like a write */
+    /* MIGRATE shifts expiry times, so it looks like a write. */
+    if (r->facts.migrations != migrations)
         return failure_set(failure, ST_CLOSED, "the source is still migrating keys.");
     r->late_writes = r->facts.silent_writes - silent_writes;
     st = visit_names(r, &r->changed, &(size_t){0}, PAGE_KEYS, count_late_writes, failure);
@@ -400,10 +395,7 @@ int rounds_finish(struct rounds *r, uint64_t quiet_ms, struct failure *failure)
     for (int st; (st = try_finish(r, quiet_ms, failure)) < 0 || needs_pass(r);)
         if (st < 0 && recover(r, st, failure) < 0)
             return failure->status;
-    if (r->copier.mirror->applier.empty_replies > 0) /* of XCLAIM */
-        fputs("torc: pending entries are left out if their stream no longer has the entry. "
-              "--verify names those streams.\n",
-              stderr);
+    copier_tell_left_out(&r->copier);
     return mirror_check_evictions(r->copier.mirror, EVICTIONS_END, failure);
 }
 

@@ -1,14 +1,13 @@
 #include "transfer/follow/tracker.h"
 
 #include <poll.h>
-#include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/now.h"
+#include "transfer/follow/thread.h"
 
 #define COLLECT_EVERY_MS 5
 #define MESSAGES_MAX     10000 /* of one link, before the lock is released */
@@ -168,6 +167,9 @@ static int inspect(struct tracker *t, size_t node, bool is_sure, struct failure 
         if (sscanf(at, "\ndb%11[0-9]", number) == 1)
             keyspaces_add(&t->facts->databases, number, 0);
     }
+    if (t->facts->databases.count == KEYSPACES_MAX) /* the list drops further ones */
+        return failure_set(failure, ST_LIMIT, "%s uses more than %d databases.", name,
+                           KEYSPACES_MAX - 1);
     return 0;
 }
 
@@ -231,11 +233,15 @@ static int receive(struct tracker *t, struct link *link, bool waits, struct fail
         link->pings--;
     } else if (reply.type != RESP_REPLY_PUSH) {
         return scan_unexpected(&from, "PING", &reply, failure);
-    } else if (reply.count == 2 && slice_is_word(resp_reply_text(reply.items), "invalidate")) {
-        link->has_gap |= reply.items[1].type == RESP_REPLY_NIL; /* a flush */
-        for (size_t i = 0; i < reply.items[1].count; i++)
+    } else if (reply.count > 0 && slice_is_word(resp_reply_text(reply.items), "invalidate")) {
+        size_t count = reply.count == 2 ? reply.items[1].count : 0;
+        link->has_gap |= count == 0; /* a flush, or an unknown form */
+        for (size_t i = 0; i < count; i++) {
             if (reply.items[1].items[i].type == RESP_REPLY_STRING)
                 names_add(&t->changed, resp_reply_text(&reply.items[1].items[i]));
+            else
+                link->has_gap = true;
+        }
     }
     return 0;
 }
@@ -324,22 +330,17 @@ int tracker_poll(struct tracker *t, struct failure *failure, struct names *ret_c
 int tracker_create(struct masters *masters, struct tracker_facts *facts, struct failure *failure,
                    struct tracker **ret_tracker)
 {
-    sigset_t all, before;
     struct tracker *t = mem_zalloc(sizeof(*t));
     t->masters = masters;
     t->facts = facts;
     t->is_running = true;
     pthread_mutex_init(&t->lock, NULL);
-    sigfillset(&all);
-    pthread_sigmask(SIG_BLOCK, &all, &before); /* signals must wake the caller's thread */
-    int err = pthread_create(&t->thread, NULL, run, t);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (err != 0) {
+    int st = thread_start(run, t, failure, &t->thread);
+    if (st < 0)
         free(t);
-        return failure_errno(failure, err, "can't start", "a thread");
-    }
-    *ret_tracker = t;
-    return 0;
+    else
+        *ret_tracker = t;
+    return st;
 }
 
 void tracker_free(struct tracker *t)

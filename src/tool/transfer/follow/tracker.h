@@ -4,8 +4,7 @@
  * Every change of a key before tracker_poll() shows in one of three ways:
  *
  *   - Its name is returned, without its database.
- *   - Its slot is stale (masters.h): after a flush, SWAPDB, a lost connection or a change of
- * master.
+ *   - Its slot is stale (masters.h): after a flush, SWAPDB, a lost connection or a new master.
  *   - `silent_writes` has grown: servers send no name if only a stream's groups or counters change.
  */
 #pragma once
