@@ -427,9 +427,9 @@ static uint64_t ordered_index_bytes(struct fixture *f)
 }
 
 /* So a sweep that never ends does not slow down the writes of strings. */
-static void test_ordered_index_of_nodes(void **state)
+static void expect_no_index_of_keys(uint32_t swept)
 {
-    const struct key node = key_in(SPACE + ROW_KEYSPACE_NODES, "N");
+    const struct key node = key_in(swept, "N");
     struct fixture f;
     start(&f, false);
     engine_put(f.e, &node, &(struct record){0});
@@ -450,6 +450,16 @@ static void test_ordered_index_of_nodes(void **state)
     finish(&f);
 }
 
+static void test_ordered_index_of_nodes(void **state)
+{
+    expect_no_index_of_keys(SPACE + ROW_KEYSPACE_NODES);
+}
+
+static void test_ordered_index_of_locks(void **state)
+{
+    expect_no_index_of_keys(ROW_KEYSPACE_LOCKS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -466,6 +476,7 @@ int main(void)
         cmocka_unit_test(test_ordered_index_is_dropped),
         cmocka_unit_test(test_ordered_index_for_upkeep),
         cmocka_unit_test(test_ordered_index_of_nodes),
+        cmocka_unit_test(test_ordered_index_of_locks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
