@@ -120,10 +120,16 @@ static void send_write(struct writer *w, bool plain, bool numbered)
 {
     struct queue_client *a = &w->client;
     unsigned key = queue_draw(a->scene, plain ? KEY_HASH : KEYS);
-    unsigned way = plain ? 0 : queue_draw(a->scene, 4);
+    unsigned way = plain && numbered ? 0 : queue_draw(a->scene, plain ? 2 : 4);
     uint32_t n = ++w->last;
     w->writes[n] = (struct write){.key = (uint8_t)key, .numbered = numbered};
-    if (key == KEY_HASH) {
+    if (way == 1) {
+        static const char *const writes[KEYS] = {"SET s0", "SET s1", "HSET h", "ZADD z"};
+        queue_send(a, NULL, 0, "MULTI");
+        queue_send(a, NULL, 0, "%s:%u %s%u%s", writes[key], a->id, key == KEY_HASH ? "f " : "", n,
+                   key == KEY_ZSET ? " m" : "");
+        queue_send(a, on_written, n, "EXEC");
+    } else if (key == KEY_HASH) {
         queue_send(a, on_written, n, "HSET h:%u f %u", a->id, n);
     } else if (key == KEY_ZSET) {
         queue_send(a, on_written, n, "ZADD z:%u %u m", a->id, n);
@@ -131,10 +137,6 @@ static void send_write(struct writer *w, bool plain, bool numbered)
         queue_send(a, on_written, n, "REQ %u SET s%u:%u %u", n, key, a->id, n);
     } else if (way == 0) {
         queue_send(a, on_written, n, "SET s%u:%u %u", key, a->id, n);
-    } else if (way == 1) {
-        queue_send(a, NULL, 0, "MULTI");
-        queue_send(a, NULL, 0, "SET s%u:%u %u", key, a->id, n);
-        queue_send(a, on_written, n, "EXEC");
     } else if (world_reshards(a->scene->sim->world)) {
         queue_send(a, on_written, n, "EVAL \"return redis.call('SET', KEYS[1], %u)\" 1 s%u:%u", n,
                    key, a->id);

@@ -7,13 +7,15 @@
 #include "ring/slot.h"
 #include "sim/cluster/reshard_scene.h"
 
-#define MOMENT_MS   100    /* several round trips */
-#define ELECTION_MS 1500   /* a new leader serves by then */
-#define ROUND_MS    1500   /* a stalled attempt has copied its noted rows by then */
-#define COMPACT_MS  1500   /* a group has dropped its flushed entries by then */
-#define AHEAD_US    300000 /* less than max-clock-skew */
-#define CLOCK_US    450000 /* no clock of drill.h is further ahead */
-#define FILLERS     80     /* together longer than the log that a leader keeps for a follower */
+#define MOMENT_MS         100    /* several round trips */
+#define ELECTION_MS       1500   /* a new leader serves by then */
+#define ROUND_MS          1500   /* a stalled attempt has copied its noted rows by then */
+#define COMPACT_MS        1500   /* a group has dropped its flushed entries by then */
+#define AHEAD_US          300000 /* less than max-clock-skew */
+#define CLOCK_US          450000 /* no clock of drill.h is further ahead */
+#define FILLERS           80 /* together longer than the log that a leader keeps for a follower */
+
+#define IN_MULTI(command) "MULTI\r\n" command "\r\nEXEC\r\n"
 
 static void expect_reply(struct drill_client *c, const char *wanted, const char *what)
 {
@@ -273,6 +275,42 @@ static void pipelined(struct reshard_scene *s)
     expect_reply(s->far, "OK2222 2 2", "a pipeline has lost its order");
 }
 
+/* Each read makes the next write of "@slow" take another commit. */
+static void pipelined_execs(struct reshard_scene *s)
+{
+    BUFFER_AUTO struct buffer pipeline = {0};
+    for (unsigned i = 0; i < 20; i++)
+        buffer_append_str(&pipeline, IN_MULTI("INCR @slow") "GET @slow\r\n");
+    buffer_append_str(&pipeline, IN_MULTI("SET a 1") IN_MULTI("SET b 1") "GET b");
+    buffer_append_u8(&pipeline, 0);
+    scene_spread_until(s, RESHARD_FINISHING);
+    drill_send(s->far, (const char *)pipeline.data);
+    while (strcmp(drill_ask(s->near, "EXISTS a b"), "0") == 0 && !s->far->answered)
+        continue;
+    drill_expect(s->near, "GET @slow", "20");
+}
+
+/* The leader proposes the first EXEC, and is deposed. It catches up by a snapshot, so it never
+ * learns that entry's outcome. It has not begun the second EXEC. */
+static void exec_pushes(struct reshard_scene *s)
+{
+    struct drill_client *c = drill_open(s->d, s->followers[0]);
+    drill_ask(s->near, IN_MULTI("DEL job") "PING"); /* the shard learns that replies are short */
+    drill_wait(s->d, MOMENT_MS);
+    drill_isolate(s->d, s->leader);
+    drill_send(s->near, IN_MULTI("SET job 1") IN_MULTI("RPUSH queue job") "GET job");
+    drill_wait(s->d, ELECTION_MS);
+    drill_await(c, "SET @missed 1", "OK");
+    for (unsigned i = 0; i < FILLERS; i++)
+        drill_ask(c, "SET @filler %0400u", i);
+    scene_flush_tables(s);
+    drill_wait(s->d, COMPACT_MS);
+    net_heal(s->d->sim.net);
+    drill_reply(s->near);
+    drill_wait(s->d, ELECTION_MS);
+    drill_expect(c, "EXISTS job queue", "[02]");
+}
+
 /* The seal is lifted while the pipeline's first write is being refused. */
 static void straddles_unseal(struct reshard_scene *s)
 {
@@ -376,6 +414,8 @@ static const struct {
     {"leader_returns", leader_returns},
     {"leader_killed", leader_killed},
     {"leader_cut_off", leader_cut_off},
+    {"exec_order", pipelined_execs},
+    {"exec_push", exec_pushes},
 };
 
 static void run(struct world *w, struct workload_counts *ret_counts)

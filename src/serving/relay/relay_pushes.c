@@ -28,6 +28,17 @@ static const struct relay_answer *answer_of(const struct relay *y,
     return (const struct relay_answer *)y->answers.data + command->item;
 }
 
+static bool has_push(const struct relay *y, const struct gather_command *command)
+{
+    return is_push(command) || (!command->at_home && answer_of(y, command)->exec_pushes);
+}
+
+static bool has_write(const struct relay *y, const struct gather_command *command)
+{
+    return !command->at_home &&
+           (y->exec_writes || answer_of(y, command)->exec_writes || may_write(command->command));
+}
+
 /* Whether the command has one key, which some command of the relay pushes to. */
 static bool is_pushed_to(const struct relay *y, const struct relay_answer *answer)
 {
@@ -43,14 +54,14 @@ void relay_mark_pushes(struct relay *y)
     const struct gather_command *all = (const struct gather_command *)y->gather.commands.data;
     size_t end = y->gather.commands.len / sizeof(*all);
     bool awaits = false;
-    while (end > 0 && !is_push(&all[end - 1]))
+    while (end > 0 && !has_push(y, &all[end - 1]))
         end--;
     for (size_t i = 0; i < end && !PLANTED(push_overtakes); i++) {
-        if (all[i].at_home || !may_write(all[i].command))
+        if (!has_write(y, &all[i]))
             continue;
         const struct relay_answer *answer = answer_of(y, &all[i]);
         bool awaited = !is_push(&all[i]) && !is_pushed_to(y, answer);
-        bool adds = is_push(&all[i]) && !only_reads(all[i].command, answer->key_hash != 0);
+        bool adds = has_push(y, &all[i]) && !only_reads(all[i].command, answer->key_hash != 0);
         for (unsigned n = answer->item; n < answer->item + answer->items; n++)
             push_order_set(y->route, n, awaited, awaits && adds);
         awaits |= awaited;
@@ -76,8 +87,8 @@ void relay_note_failure(struct relay *y, const struct gather_command *command)
     const struct relay_answer *answer = answer_of(y, command);
     if (s->block != NULL || PLANTED(push_follows_failure)) /* a blocking pop may try again */
         return;
-    if ((y->exec_writes || may_write(command->command)) && !is_push(command) &&
-        !was_carried_out(y, answer) && !is_pushed_to(y, answer))
+    if (has_write(y, command) && !is_push(command) && !was_carried_out(y, answer) &&
+        !is_pushed_to(y, answer))
         failed_write_note(s);
 }
 
@@ -92,13 +103,19 @@ static void find_push(void *found, const struct command *cmd, const struct slice
     *(bool *)found |= !only_reads(cmd, keys == 1);
 }
 
+bool relay_exec_pushes(const struct session *s)
+{
+    bool found = false;
+    multi_each(s, find_push, &found);
+    return found;
+}
+
 bool relay_push_refused(const struct session *s, struct call *c)
 {
     if (likely(!s->failed_write.precedes))
         return false;
-    bool found = false;
+    bool found = relay_exec_pushes(s);
     find_push(&found, c->command, c->argv, c->argc, c->db);
-    multi_each(s, find_push, &found);
     if (found)
         reply_error(c, PUSH_ORDER_TEXT);
     return found;

@@ -147,7 +147,7 @@ enum verdict relay_request(struct session *s, struct call *c)
             return VERDICT_PARKED;
         c->reply = &s->reply;
         s->request_number = number;
-        verdict = relay_exec(s, c);
+        verdict = relay_exec(s, c, false);
     } else if (!relay_quorum_admits(s, &req, relay_dbs(s, c))) {
         c->errors++;
         return VERDICT_DONE;

@@ -29,12 +29,15 @@ void relay_timed(struct relay *y, const struct gather_command *commands, size_t 
     const struct gather *g = &y->gather;
     const struct relay_answer *answers = (const struct relay_answer *)y->answers.data;
     struct recent *recent = g->front->reach->recent;
-    uint64_t took_us = now_us - y->begin_us, writes = 0;
+    uint64_t took_us = now_us - y->begin_us, writes = 0, timed = count;
     for (size_t i = 0; i < count; i++) {
         const struct command *command = commands[i].command;
-        writes += command != NULL && command_may_commit(command);
-        if (command == NULL || commands[i].at_home ||
-            likely(!timing_elsewhere(g->front, command, took_us)))
+        if (unlikely(command == NULL || command->does == DO_multi)) { /* neither read nor write */
+            timed--;
+            continue;
+        }
+        writes += command_may_commit(command);
+        if (commands[i].at_home || likely(!timing_elsewhere(g->front, command, took_us)))
             continue;
         struct slice name = slice_str(command->name);
         struct machine_item words;
@@ -46,8 +49,8 @@ void relay_timed(struct relay *y, const struct gather_command *commands, size_t 
         }
         timing_report(g->front, &item, g->session, took_us);
     }
-    if (count > writes)
-        recent_add(&recent[RECENT_READS], now_us, took_us, count - writes);
+    if (timed > writes)
+        recent_add(&recent[RECENT_READS], now_us, took_us, timed - writes);
     if (writes > 0)
         recent_add(&recent[RECENT_WRITES], now_us, took_us, writes);
 }

@@ -27,6 +27,12 @@ uint64_t multi_bytes(const struct session *s)
     return s->multi != NULL ? s->multi->bytes : 0;
 }
 
+uint64_t multi_memory(const struct session *s)
+{
+    const struct multi *m = s->multi;
+    return sizeof(*m) + m->bytes + (size_t)(m->cap - m->count) * sizeof(*m->queue);
+}
+
 unsigned multi_next_db(const struct session *s)
 {
     return s->multi != NULL ? s->multi->db : s->db;
@@ -51,6 +57,15 @@ bool multi_grows(const struct session *s)
 bool multi_has_scripts(const struct session *s)
 {
     return s->multi != NULL && s->multi->scripts;
+}
+
+bool multi_is_plain(const struct session *s)
+{
+    const struct multi *m = s->multi;
+    for (int i = 0; i < m->count; i++)
+        if (m->queue[i].command->flags & CMD_OTHER_DB)
+            return false;
+    return m->count > 0 && !m->spoiled && !m->unkeyed && !m->scripts;
 }
 
 bool multi_refusable(const struct session *s, uint64_t value_bytes_max)
@@ -111,6 +126,13 @@ void multi_discard(struct session *s)
         struct slice word = slice_str(m->exec_word);
         monitor_command(s, command_find(word), &word, 1);
     }
+    multi_free(m);
+}
+
+void multi_free(struct multi *m)
+{
+    if (m == NULL)
+        return;
     for (int i = 0; i < m->count; i++)
         free(m->queue[i].argv);
     free(m->queue);

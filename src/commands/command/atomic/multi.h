@@ -7,6 +7,7 @@ void multi_queue(struct session *s, struct call *c);
 bool multi_spoiled(const struct session *s); /* a command was refused, so EXEC will abort */
 void multi_spoil(struct session *s);         /* makes EXEC abort */
 void multi_discard(struct session *s);
+void multi_free(struct multi *m); /* a queue that was taken from its session */
 /* Sets the word, EXEC as the client spelled it, that monitors see when the transaction ends. If it
  * is empty, they see nothing. */
 void multi_show_at_end(struct session *s, struct slice word);
@@ -15,7 +16,8 @@ bool multi_permitted(struct session *s, char *error);
 /* Sets c->keys to the keys of all queued commands. *ret_all: the EXEC needs all shards. */
 void multi_keys(struct session *s, struct call *c, bool *ret_all);
 uint64_t multi_bytes(const struct session *s);
-int multi_count(const struct session *s); /* -1: no MULTI */
+uint64_t multi_memory(const struct session *s); /* of an open MULTI, with its overhead */
+int multi_count(const struct session *s);       /* -1: no MULTI */
 /* The database in which the session's next command will run, also without MULTI. */
 unsigned multi_next_db(const struct session *s);
 bool multi_writes(const struct session *s);
@@ -23,6 +25,8 @@ bool multi_grows(const struct session *s);    /* has writes other than deletes *
 bool multi_may_move(const struct session *s); /* may prove to be a move once run: reserve.h */
 bool multi_spaces(const struct session *s);   /* a queued command changes the keyspace map */
 bool multi_has_scripts(const struct session *s);
+/* Whether the open MULTI can run, and has only commands on keys of its database, and no script. */
+bool multi_is_plain(const struct session *s);
 uint64_t multi_features(const struct session *s); /* command_features() of the queue */
 bool multi_refusable(const struct session *s, uint64_t value_bytes_max); /* refusal_possible() */
 /* NULL: there is no such queued command, or no MULTI. */

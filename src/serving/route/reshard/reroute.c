@@ -70,7 +70,8 @@ static void place(const struct route *r, struct route_item *i, struct machine_op
     o->spread = p.apart || p.keys == 0;
     o->lane |= o->spread;
     i->request.partition = o->spread ? lane_txn_place(r->reach, db) : p.partition;
-    i->barrier = (o->spread || script) && !PLANTED(reroute_reorders);
+    bool exec = o->op == MACHINE_EXEC && !PLANTED(exec_rerouted_early);
+    i->barrier = (o->spread || script || exec) && !PLANTED(reroute_reorders);
 }
 
 static void break_watches(struct route *r, struct route_item *i, unsigned keys)

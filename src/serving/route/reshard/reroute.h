@@ -10,7 +10,7 @@
  *   AT LOCAL or RECEIPT     refused if their keys are apart, as they will be from now on
  *
  * The items get the order that the new layout gives any pipeline: that within a partition, and that
- * of pushes. A script or a transaction also keeps its place among the items of other partitions.
+ * of pushes. A script, EXEC or transaction also keeps its place among other partitions' items.
  *
  * A write that may have been applied is repeated only if the former home can tell (recall.h). */
 #pragma once

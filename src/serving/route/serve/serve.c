@@ -378,7 +378,8 @@ static bool is_leaders_own(struct slice command)
 static bool meets_seal(const struct serve_item *i, struct group *g)
 {
     struct machine_opened o;
-    if (!machine_bytes_open(i->request.command, &o) || o.op != MACHINE_RUN || o.dbs == 0)
+    if (!machine_bytes_open(i->request.command, &o) ||
+        (o.op != MACHINE_RUN && o.op != MACHINE_EXEC) || o.dbs == 0)
         return false;
     unsigned db = (unsigned)__builtin_ctzll(o.dbs);
     return machine_open(g, o.spaces.keyspace[db], o.spaces.incarnation[db]) == MACHINE_STALE;
