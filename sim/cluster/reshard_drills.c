@@ -14,6 +14,7 @@
 #define AHEAD_US          300000 /* less than max-clock-skew */
 #define CLOCK_US          450000 /* no clock of drill.h is further ahead */
 #define FILLERS           80 /* together longer than the log that a leader keeps for a follower */
+#define POLLS_MAX   10000
 
 #define IN_MULTI(command) "MULTI\r\n" command "\r\nEXEC\r\n"
 
@@ -275,6 +276,13 @@ static void pipelined(struct reshard_scene *s)
     expect_reply(s->far, "OK2222 2 2", "a pipeline has lost its order");
 }
 
+/* A shard sends a command alone until it knows the length of its replies. */
+static void show_short_replies(struct drill_client *c)
+{
+    drill_ask(c, IN_MULTI("DEL absent") "GET absent");
+    drill_wait(c->drill, MOMENT_MS);
+}
+
 /* Each read makes the next write of "@slow" take another commit. */
 static void pipelined_execs(struct reshard_scene *s)
 {
@@ -283,10 +291,11 @@ static void pipelined_execs(struct reshard_scene *s)
         buffer_append_str(&pipeline, IN_MULTI("INCR @slow") "GET @slow\r\n");
     buffer_append_str(&pipeline, IN_MULTI("SET a 1") IN_MULTI("SET b 1") "GET b");
     buffer_append_u8(&pipeline, 0);
+    show_short_replies(s->far);
     scene_spread_until(s, RESHARD_FINISHING);
     drill_send(s->far, (const char *)pipeline.data);
-    while (strcmp(drill_ask(s->near, "EXISTS a b"), "0") == 0 && !s->far->answered)
-        continue;
+    for (unsigned polls = 0; strcmp(drill_ask(s->near, "EXISTS a b"), "0") == 0; polls++)
+        drill_check(s->d, polls < POLLS_MAX, "the last EXECs have not run");
     drill_expect(s->near, "GET @slow", "20");
 }
 
@@ -295,8 +304,7 @@ static void pipelined_execs(struct reshard_scene *s)
 static void exec_pushes(struct reshard_scene *s)
 {
     struct drill_client *c = drill_open(s->d, s->followers[0]);
-    drill_ask(s->near, IN_MULTI("DEL job") "PING"); /* the shard learns that replies are short */
-    drill_wait(s->d, MOMENT_MS);
+    show_short_replies(s->near);
     drill_isolate(s->d, s->leader);
     drill_send(s->near, IN_MULTI("SET job 1") IN_MULTI("RPUSH queue job") "GET job");
     drill_wait(s->d, ELECTION_MS);
