@@ -14,7 +14,7 @@
 #define AHEAD_US          300000 /* less than max-clock-skew */
 #define CLOCK_US          450000 /* no clock of drill.h is further ahead */
 #define FILLERS           80 /* together longer than the log that a leader keeps for a follower */
-#define POLLS_MAX   10000
+#define POLLS_MAX         10000
 
 #define IN_MULTI(command) "MULTI\r\n" command "\r\nEXEC\r\n"
 
