@@ -300,13 +300,16 @@ static void pipelined_execs(struct reshard_scene *s)
 }
 
 /* The leader proposes the first EXEC, and is deposed. It catches up by a snapshot, so it never
- * learns that entry's outcome. It has not begun the second EXEC. */
+ * learns that entry's outcome. The second EXEC waits for the expiry of its key. */
 static void exec_pushes(struct reshard_scene *s)
 {
     struct drill_client *c = drill_open(s->d, s->followers[0]);
+    drill_ask(s->near, "RPUSH @begun 0");
     show_short_replies(s->near);
+    drill_ask(s->near, "SET queue old PX %u", MOMENT_MS / 2);
     drill_isolate(s->d, s->leader);
-    drill_send(s->near, IN_MULTI("SET job 1") IN_MULTI("RPUSH queue job") "GET job");
+    drill_wait(s->d, MOMENT_MS);
+    drill_send(s->near, IN_MULTI("RPUSH job 1") IN_MULTI("RPUSH queue job") "GET absent");
     drill_wait(s->d, ELECTION_MS);
     drill_await(c, "SET @missed 1", "OK");
     for (unsigned i = 0; i < FILLERS; i++)

@@ -39,6 +39,15 @@ static bool has_write(const struct relay *y, const struct gather_command *comman
            (y->exec_writes || answer_of(y, command)->exec_writes || may_write(command->command));
 }
 
+bool relay_has_write_without_push(const struct relay *y)
+{
+    const struct gather_command *all = (const struct gather_command *)y->gather.commands.data;
+    for (size_t i = 0; i < y->gather.commands.len / sizeof(*all); i++)
+        if (has_write(y, &all[i]) && !has_push(y, &all[i]))
+            return true;
+    return false;
+}
+
 /* Whether the command has one key, which some command of the relay pushes to. */
 static bool is_pushed_to(const struct relay *y, const struct relay_answer *answer)
 {

@@ -5,6 +5,7 @@
 #include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
 #include "node/timing.h"
+#include "relay/relay_multi.h"
 #include "relay/relay_private.h"
 #include "relay/relay_txns.h"
 #include "route/reshard/recall.h"
@@ -39,6 +40,8 @@ static void answered(struct relay *y)
         tracker_write_uncertain(g->session);
     if (unlikely(y->scripts > 0))
         relay_scripts_took(y, now_us - y->begin_us);
+    else if (unlikely(y->execs > 0))
+        relay_multi_took(y, now_us - y->begin_us);
 }
 
 static void on_done(void *owner);
