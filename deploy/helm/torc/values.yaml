@@ -13,6 +13,7 @@ existingSecret: ""
 replicas: 3
 
 # Of each node, which sizes itself by the limits. The memory request defaults to its limit. No request may exceed its limit.
+# `cpu: ""` removes that request or limit.
 resources:
   requests:
     cpu: "1"

@@ -96,13 +96,46 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
 {{- if hasKey .Values.podLabels "app.kubernetes.io/name" -}}
 {{- fail "podLabels can't have app.kubernetes.io/name: the chart selects its pods by that label" -}}
 {{- end -}}
-{{- if and .Values.tls.required (not .Values.tls.enabled) -}}
-{{- fail "tls.required needs tls.enabled" -}}
-{{- end -}}
-{{- if and .Values.backup.to (not (hasPrefix "s3://" .Values.backup.to)) -}}
+{{- if and .Values.backup.to (not (regexMatch "^s3://[-._a-zA-Z0-9]+(/|$)" .Values.backup.to)) -}}
 {{- fail "backup.to must be s3://BUCKET/PREFIX: a directory would be deleted with the job's pod" -}}
 {{- end -}}
-{{- if and .Values.backup.archive (not .Values.backup.enabled) -}}
-{{- fail "backup.archive needs backup.enabled" -}}
+{{- include "torc.checkSchedule" .Values.backup.schedule -}}
+{{- $dependent := dict
+  "tls" (list "required" "existingSecret")
+  "backup" (list "archive" "to" "env" "memory" "existingSecret" "keySecret" "serviceAccountName")
+-}}
+{{- range $part, $names := $dependent -}}
+{{- range $names -}}
+{{- if and (index $.Values $part .) (not (index $.Values $part "enabled")) -}}
+{{- fail (printf "%s.%s needs %s.enabled" $part . $part) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if contains "/charts/" .Template.BasePath -}}
+{{- include "torc.checkNulls" .Values -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "torc.checkSchedule" -}}
+{{- $fields := list -}}
+{{- range list "[0-5]?[0-9]" "[01]?[0-9]|2[0-3]" "0?[1-9]|[12][0-9]|3[01]" "0?[1-9]|1[0-2]|(?i:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)" "0?[0-6]|(?i:sun|mon|tue|wed|thu|fri|sat)" -}}
+{{- $item := printf "([*?]|(%s)(-(%s))?)(/0*[1-9][0-9]*)?" . . -}}
+{{- $fields = append $fields (printf "%s(,%s)*" $item $item) -}}
+{{- end -}}
+{{- if not (regexMatch (printf "^(%s|@(hourly|daily|midnight|weekly|monthly|yearly|annually|every ([0-9]+[hms])+))$" (join " +" $fields)) .) -}}
+{{- fail `backup.schedule must be "MINUTE HOUR DAY MONTH WEEKDAY", such as "0 2 * * *" (Sunday is 0), or a macro such as "@daily"` -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Whether a parent's null removes a default depends on Helm's other arguments, so an unrelated change would restart all pods. */}}
+{{- define "torc.checkNulls" -}}
+{{- range list "resources.limits.cpu" "resources.requests.cpu" "settings.fsync" "settings.advertise-endpoint" "pod.automountServiceAccountToken" -}}
+{{- $value := $ -}}
+{{- range splitList "." . -}}
+{{- $value = index ($value | default dict) . -}}
+{{- end -}}
+{{- if kindIs "invalid" $value -}}
+{{- fail (printf "%s can't be null in a subchart, where Helm applies that only sometimes: give a value%s" . (ternary `, or "" for none` "" (hasSuffix "cpu" .))) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}

@@ -149,7 +149,11 @@ spec:
           # The node sizes its threads, tables and caches by the limits.
           resources:
             {{- $request := dict "requests" (pick .Values.resources.limits "memory") }}
-            {{- mergeOverwrite $request .Values.resources | toYaml | nindent 12 }}
+            {{- $resources := mergeOverwrite $request (deepCopy .Values.resources) }}
+            {{- range $resources }}
+            {{- if eq (toString .cpu) "" }}{{ $_ := unset . "cpu" }}{{ end }}
+            {{- end }}
+            {{- toYaml $resources | nindent 12 }}
           volumeMounts:
             - name: data
               mountPath: /var/lib/torc
