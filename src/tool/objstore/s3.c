@@ -26,7 +26,7 @@
 #define TIDY_MS          5000
 #define RENEW_AHEAD_MS   300000 /* renew keys this long before expiry, or at half their lifetime */
 #define RENEW_PAUSE_MS   1000   /* minimum time between early renewals */
-#define RENEW_AGAIN_MS   30000  /* retry interval after a failed renewal */
+#define RENEW_AGAIN_MS   30000  /* longest wait after a failed renewal */
 #define HEADERS_MAX      7      /* signed headers */
 #define MD5_CHARS        sodium_base64_ENCODED_LEN(S3_MD5_BYTES, sodium_base64_VARIANT_ORIGINAL)
 
@@ -160,7 +160,10 @@ static int fetch_keys(struct s3 *s, struct http *http, struct failure *failure)
         st = s3_agent_keys(&s->settings, s->still_ms_max, failure, &s->keys);
     else
         reread_keys(s);
-    s->renew_ms = st == 0 ? renewal_ms(&s->keys) : now_ms() + RENEW_AGAIN_MS;
+    uint64_t again_ms = now_ms() + RENEW_AGAIN_MS;
+    s->renew_ms = renewal_ms(&s->keys);
+    if (st < 0 && (s->renew_ms == 0 || s->renew_ms > again_ms))
+        s->renew_ms = again_ms;
     return st;
 }
 

@@ -73,6 +73,13 @@ static int make_headers(const struct s3_settings *s, struct failure *failure, st
     return st;
 }
 
+static bool repeats_token(const struct buffer *body, const char *header)
+{
+    const char *space = strrchr(header, ' ');
+    return space != NULL && body->len > 0 &&
+           memmem(body->data, body->len, space + 1, strlen(space + 1)) != NULL;
+}
+
 /* Uses a connection of its own, since a struct http watches the progress of its newest socket. */
 static int ask(const struct s3_settings *s, uint64_t still_ms_max, struct failure *failure,
                struct http_answer *answer)
@@ -99,6 +106,8 @@ static int ask(const struct s3_settings *s, uint64_t still_ms_max, struct failur
         st = http_create(failure, &http);
     if (st == 0)
         st = http_call(http, &request, failure, answer);
+    if (st == 0 && answer->status / 100 != 2 && repeats_token(&answer->body, request.headers))
+        s3_token_wipe(&answer->body);
     http_free(http);
     s3_token_wipe(&headers);
     return st;

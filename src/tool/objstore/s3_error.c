@@ -1,5 +1,7 @@
 #include "objstore/s3_error.h"
 
+#include <ctype.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,13 +10,15 @@
 #include "base/check.h"
 #include "objstore/xml.h"
 
-#define KEYS    "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile"
-#define CLOCK   "The clock of this machine is wrong: set it, and try again."
-#define REGION  "Set AWS_REGION to the bucket's region."
-#define TOKEN   "Check AWS_SESSION_TOKEN: it belongs to the keys."
-#define FULL    "It is full: `torc backup prune` frees space. If it refuses that, raise the quota."
-#define BUSY    "It has too much to do: try again later."
-#define VIRTUAL "Set AWS_S3_ADDRESSING_STYLE=virtual."
+#define KEYS             "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile"
+#define CLOCK            "The clock of this machine is wrong: set it, and try again."
+#define REGION           "Set AWS_REGION to the bucket's region."
+#define TOKEN            "Check AWS_SESSION_TOKEN: it belongs to the keys."
+#define FULL             "It is full: `torc backup prune` frees space. If it refuses that, raise the quota."
+#define BUSY             "It has too much to do: try again later."
+#define VIRTUAL          "Set AWS_S3_ADDRESSING_STYLE=virtual."
+
+#define SECRET_CHARS_MIN 40 /* the length of AWS' secret keys; tokens are longer */
 
 static const struct {
     const char *code;
@@ -165,6 +169,28 @@ int s3_error_of_sts(const char *url, unsigned http_status, struct slice body,
                        passes ? "" : " Check the web identity token, and that the role trusts it.");
 }
 
+/* Whether the text has structured data, the name of a key's field, or a long run of Base64. */
+static bool may_hold_secret(const char *text)
+{
+    size_t run = 0;
+    for (const char *c = text; *c != '\0' && run < SECRET_CHARS_MIN; c++)
+        run = isalnum((unsigned char)*c) || *c == '+' || *c == '/' ? run + 1 : 0;
+    return run == SECRET_CHARS_MIN || strpbrk(text, "{<=") != NULL ||
+           strcasestr(text, "secret") != NULL || strcasestr(text, "SessionToken") != NULL;
+}
+
+static void read_agent_body(struct slice body, struct told *told)
+{
+    char text[sizeof(told->message) + SECRET_CHARS_MIN]; /* a secret may cross the message's end */
+    json_t *all = json_loadb((const char *)body.data, body.len, 0, NULL);
+    const char *message = json_string_value(json_object_get(all, "message"));
+    if (message == NULL)
+        message = json_string_value(json_object_get(all, "Message"));
+    keep(message != NULL ? slice_str(message) : body, text, sizeof(text));
+    keep(slice_str(may_hold_secret(text) ? "" : text), told->message, sizeof(told->message));
+    json_decref(all);
+}
+
 int s3_error_of_agent(unsigned http_status, struct slice body, struct failure *failure)
 {
     struct told told;
@@ -173,7 +199,7 @@ int s3_error_of_agent(unsigned http_status, struct slice body, struct failure *f
         return failure_set(
             failure, ST_DENIED,
             "the agent answered with a redirect, which is not followed. Name the final URL.");
-    keep(body, told.message, sizeof(told.message));
+    read_agent_body(body, &told);
     return failure_set(
         failure, passes ? ST_CLOSED : ST_DENIED, "the agent answered with HTTP status %u%s%s.%s",
         http_status, told.message[0] ? ": " : "", told.message,

@@ -14,5 +14,6 @@ int s3_error(const char *where, unsigned http_status, struct slice body, struct 
 /* Like s3_error(), for STS at `url`. Returns ST_CLOSED if a retry may succeed, else ST_DENIED. */
 int s3_error_of_sts(const char *url, unsigned http_status, struct slice body,
                     struct failure *failure);
-/* Like s3_error_of_sts(), for a pod's agent. Its body is plain text or JSON. */
+/* Like s3_error_of_sts(), for a pod's agent. It shows a plain text, or the message in JSON, unless
+ * that may hold a secret. */
 int s3_error_of_agent(unsigned http_status, struct slice body, struct failure *failure);
