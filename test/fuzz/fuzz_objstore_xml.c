@@ -1,14 +1,27 @@
 /* Fuzzes an object store's XML replies. Parsing terminates, decoding never lengthens a text,
  * elements nest properly, and errors have no terminal control characters. Access keys parsed from
- * XML or JSON are valid in an HTTP header. */
+ * XML or JSON are valid in an HTTP header. An agent's URL has no user name or escape in its host.
+ */
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "objstore/s3_agent.h"
 #include "objstore/s3_error.h"
 #include "objstore/s3_keys.h"
 #include "objstore/xml.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_url(struct slice bytes)
+{
+    BUFFER_AUTO struct buffer url = {0};
+    buffer_append_slice(&url, bytes);
+    buffer_append_u8(&url, '\0');
+    if (!s3_agent_url_allowed((const char *)url.data))
+        return;
+    const char *host = strchr((const char *)url.data, ':') + strlen("://");
+    CHECK(strcspn(host, "/?") <= strcspn(host, "@%\\"));
+}
 
 static void check_keys(const char *wrong, const struct s3_keys *keys)
 {
@@ -46,5 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_keys(s3_keys_of_process(slice_make(data, size), &keys), &keys);
     check_keys(s3_keys_of_agent(slice_make(data, size), &keys), &keys);
     CHECK(s3_error_of_agent(400, slice_make(data, size), &failure) == ST_DENIED);
+    CHECK(strstr(failure.text, "SecretAccessKey") == NULL);
+    check_url(slice_make(data, size));
     return 0;
 }
