@@ -272,13 +272,19 @@ bool cluster_quorum_allowed(struct call *c)
     return false;
 }
 
+/* Older builds can't read "1.5s" or "2MiB", and would use the setting's default. */
+static bool has_newer_syntax(struct slice value)
+{
+    return value.len >= 2 && (memchr(value.data, '.', value.len) != NULL ||
+                              slice_is_word(slice_make(value.data + value.len - 2, 2), "ib"));
+}
+
 static void set(struct call *c, enum cluster_setting_id id, bool present, struct slice value)
 {
     char whole[32];
     uint64_t number;
-    if (id != CLUSTER_SETTING_LABEL && id != CLUSTER_SETTING_LEADER_ZONE && value.len > 0 &&
-        memchr(value.data, '.', value.len) != NULL &&
-        cluster_setting_parse(id, value, &number) == 0) { /* older builds can't read "1.5s" */
+    if (id != CLUSTER_SETTING_LABEL && id != CLUSTER_SETTING_LEADER_ZONE &&
+        has_newer_syntax(value) && cluster_setting_parse(id, value, &number) == 0) {
         cluster_setting_format(id, number, whole);
         value = slice_str(whole);
     }

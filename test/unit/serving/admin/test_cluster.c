@@ -535,6 +535,8 @@ static void test_settings(void **state)
                 "$11\r\nleader-zone\r\n$0\r\n\r\n"
                 "$12\r\nbackup-pause\r\n$5\r\n100ms\r\n"
                 "$16\r\nslow-node-yields\r\n$3\r\nyes\r\n");
+    fake_expect(client, "CLUSTER SET move-rate-bytes 2MiB\r\n", "+OK\r\n"); /* a new unit */
+    assert_string_equal(cluster_state_setting(fake_state, "move-rate-bytes"), "2097152");
 }
 
 /* Who does not want such keyspaces can forbid them, and the feature with them. */
