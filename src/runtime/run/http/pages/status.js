@@ -197,7 +197,7 @@ function drawHealth(s) {
     make("li", "", step === steps[0] ? "" : `Then ${step.text}${step.command ? ": " : "."}`,
       step.command ? make("code", "", typed(step.command)) : "",
       ...(step.text.includes("or remove it if")
-        ? [" or, once a new node has joined in its place: ", make("code", "", `torc cluster replace ${step.node} NEW-NODE`)] : []))));
+        ? [" or, once a new node has joined in its place: ", make("code", "", typed(`${step.command.replace("REMOVE", "REPLACE")} NEW-NODE`))] : []))));
 }
 
 // A full keyspace refuses writes although its nodes are healthy, so it has a notice of its own.
