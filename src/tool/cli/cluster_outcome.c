@@ -39,6 +39,16 @@ static const struct resp_reply *find(const struct resp_reply *status,
     return NULL;
 }
 
+bool cluster_outcome_shows_removal(const struct resp_reply *before, const struct resp_reply *after)
+{
+    for (size_t i = 0; i < fields_count(before, "members"); i++) {
+        const struct resp_reply *is = find(after, fields_item(before, "members", i));
+        if (is == NULL || is_in_state(is, "removing"))
+            return true;
+    }
+    return false;
+}
+
 enum cluster_removal cluster_outcome_removal(const struct resp_reply *begun,
                                              const struct resp_reply *now)
 {

@@ -10,6 +10,9 @@
 /* Whether a member is joining, leaving or being removed. */
 bool cluster_outcome_is_pending(const struct resp_reply *status);
 
+/* Whether a member of `before` is gone in `after`, or is being removed. */
+bool cluster_outcome_shows_removal(const struct resp_reply *before, const struct resp_reply *after);
+
 enum cluster_removal { REMOVAL_DONE, REMOVAL_PENDING, REMOVAL_CANCELLED };
 /* What has become of the members that were being removed in `begun`. */
 enum cluster_removal cluster_outcome_removal(const struct resp_reply *begun,

@@ -103,7 +103,7 @@ static void print_json(const struct resp_reply *reply)
 
 /* --- status, ring --- */
 
-/* `status` is the map of CLUSTER STATUS, or the text of a standalone node's STATUS. */
+/* `status` is the map of CLUSTER STATUS, or the text of a single node's STATUS. */
 static int health_code(const struct resp_reply *status, struct slice *ret_reason)
 {
     if (status->data != NULL)
@@ -206,7 +206,7 @@ static bool may_improve(int st, const struct failure *failure, const struct resp
                                            : health_code(reply, ret_obstacle) != CLI_OK;
 }
 
-/* The cluster's status, or a standalone node's. With --wait: the first that is ok, or the last. */
+/* The cluster's status, or a single node's. With --wait: the first that is ok, or the last. */
 static int fetch_status(const struct args *args, struct client *client, struct failure *failure,
                         struct resp_reply *ret_reply)
 {
@@ -622,11 +622,17 @@ static bool is_removal(const char *what)
 /* Succeeds only when the node is gone, since the next step may be to erase its disk. */
 static int run_removal(const struct args *args, struct client *client)
 {
-    REPLY_AUTO struct resp_reply reply = {0}, begun = {0};
-    if (!ask(client, (size_t)args->operand_count, (const char *const *)args->operands, &reply) ||
+    REPLY_AUTO struct resp_reply before = {0}, reply = {0}, begun = {0};
+    if (!ask_cluster(client, "STATUS", &before) ||
+        !ask(client, (size_t)args->operand_count, (const char *const *)args->operands, &reply) ||
         !ask_cluster(client, "STATUS", &begun))
         return CLI_ERROR;
-    return watch_moves(args, client, &begun);
+    if (cluster_outcome_shows_removal(&before, &begun))
+        return watch_moves(args, client, &begun);
+    fputs("torc: the removal was accepted, but this server lags behind, or it was cancelled: see "
+          "torc status\n",
+          stderr);
+    return CLI_ERROR;
 }
 
 /* A lost connection ends it: the next server of a list would answer for another node. */

@@ -7,6 +7,7 @@
 #include "client/layout.h"
 #include "client/now.h"
 #include "client/print.h"
+#include "client/quote.h"
 
 static struct winsize window(void)
 {
@@ -19,10 +20,18 @@ unsigned screen_width(void)
     return window().ws_col;
 }
 
+/* A page may be a server's own text, which must not control the terminal. */
+static void append_fitted(const struct buffer *page, unsigned width, struct buffer *out)
+{
+    BUFFER_AUTO struct buffer safe = {0};
+    quote_append_lines(&safe, buffer_slice(page));
+    layout_fit(isatty(STDOUT_FILENO) ? &safe : page, width, out);
+}
+
 void screen_print(const struct buffer *page)
 {
     BUFFER_AUTO struct buffer fit = {0};
-    layout_fit(page, screen_width(), &fit);
+    append_fitted(page, screen_width(), &fit);
     print_buffer(stdout, &fit);
     fflush(stdout);
 }
@@ -57,7 +66,7 @@ void screen_redraw(const struct buffer *page, bool first, bool q_quits)
         screen_print(page);
         return;
     }
-    layout_fit(page, size.ws_col, &fit);
+    append_fitted(page, size.ws_col, &fit);
     size_t lines = screen_count_lines(&fit), room = size.ws_row - 1U; /* one is the cursor's */
     size_t shown = lines > room ? room - 1 : lines;
     buffer_append_u8(&fit, '\0');
