@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "base/number.h"
-#include "call/db_number.h"
 #include "call/handlers.h"
 #include "ring/slot.h"
 
@@ -16,20 +15,9 @@ static void reply_none(struct call *c, struct slice name)
                 (int)(name.len < SHOWN_BYTES ? name.len : SHOWN_BYTES), (const char *)name.data);
 }
 
-struct slice keyspace_name_given(const struct call *c)
-{
-    char unused[4];
-    const struct cluster_view *view = c->shard->view;
-    int db = db_by_argument(c->shard, c->argv[2]);
-    if (db < (int)NODE_DBS || db_by_name(c->shard, c->argv[2]) >= 0)
-        return c->argv[2];
-    return slice_str(cluster_view_clustered(view) ? cluster_view_db(view, (unsigned)db)->name
-                                                  : node_space_name(c->node, (unsigned)db, unused));
-}
-
 const struct cluster_keyspace *keyspace_find(struct call *c, const struct cluster_view *view)
 {
-    const struct cluster_keyspace *k = cluster_state_keyspace(view->state, keyspace_name_given(c));
+    const struct cluster_keyspace *k = cluster_state_keyspace(view->state, call_arg(c, 2));
     if (k == NULL)
         reply_none(c, call_arg(c, 2));
     return k;
@@ -37,7 +25,7 @@ const struct cluster_keyspace *keyspace_find(struct call *c, const struct cluste
 
 int keyspace_find_alone(struct call *c)
 {
-    int db = node_space_find(c->node, keyspace_name_given(c));
+    int db = node_space_find(c->node, call_arg(c, 2));
     if (db < 0)
         reply_none(c, call_arg(c, 2));
     return db;

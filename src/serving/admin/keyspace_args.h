@@ -26,8 +26,6 @@ struct keyspace_options {
     struct size_limit limit; /* 0 where it is not given */
 };
 
-/* The name of the keyspace that argv[2] names or numbers; else argv[2] itself. Never replies. */
-struct slice keyspace_name_given(const struct call *c);
 const struct cluster_keyspace *keyspace_find(struct call *c, const struct cluster_view *view);
 int keyspace_find_alone(struct call *c); /* standalone: returns the database index */
 bool keyspace_name_allowed(struct call *c);

@@ -58,7 +58,7 @@ static void history_in_cluster(struct call *c, const struct cluster_keyspace *k,
 static void history_behind_create(struct call *c, const struct cluster_result *result)
 {
     const struct cluster_keyspace *k =
-        cluster_state_keyspace(c->shard->view->state, keyspace_name_given(c));
+        cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
     const struct keyspace_options o = options_of(c);
     if (k == NULL) {
         reply_error(c, "UNCERTAIN the keyspace was created, but has no history yet: run KEYSPACE "
@@ -72,7 +72,7 @@ static void history_behind_create(struct call *c, const struct cluster_result *r
 static const struct cluster_keyspace *keyspace_to_set(struct call *c, const char *option)
 {
     const struct cluster_keyspace *k =
-        cluster_state_keyspace(c->shard->view->state, keyspace_name_given(c));
+        cluster_state_keyspace(c->shard->view->state, call_arg(c, 2));
     if (k == NULL)
         reply_error(c,
                     "UNCERTAIN %s was not set, as this node does not find the keyspace: "
@@ -372,7 +372,7 @@ static void drop_in_cluster(struct call *c, const struct cluster_view *view)
         .code = CLUSTER_KEYSPACE_DROP,
         .keyspace_drop = {.keyspace = k->id, .epoch = k->epoch},
     };
-    const struct flush_request record = flush_log_request(c, slice_str(k->name));
+    const struct flush_request record = flush_log_request(c, call_arg(c, 2));
     cluster_change_recorded(c, &command, &record);
 }
 

@@ -56,7 +56,7 @@ static void on_poll(struct env_timer *timer)
     struct count *x = container_of(timer, struct count, timer);
     struct call *c = x->call;
     uint64_t now_us = front_now_us(c->front);
-    int db = db_by_name(c->shard, keyspace_name_given(c));
+    int db = db_by_name(c->shard, call_arg(c, 2));
     c->pending->again = db < 0 || sizes_of(c->node, (unsigned)db).known;
     if (!c->pending->again && now_us < x->due_us) {
         sizes_want(c->node, (unsigned)db, now_us);

@@ -70,8 +70,6 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
         st = failure_set(
             failure, client_error_is(&reply, "ERR there is no keyspace") ? ST_NOTFOUND : ST_DENIED,
             "keyspace %s: %.*s", name, (int)reply.len, (const char *)reply.data);
-    else if (strcmp(fields_text(&reply, "name"), name) != 0) /* INFO also takes a number */
-        st = failure_set(failure, ST_NOTFOUND, "there is no keyspace named %s", name);
     else
         *ret_keyspace = (struct backup_target_keyspace){
             .replicas = (unsigned)fields_int(&reply, "replicas_wanted", 0),

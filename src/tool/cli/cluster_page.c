@@ -219,14 +219,18 @@ void cluster_page_next(const struct resp_reply *status, const char *torc, unsign
     for (size_t i = 0; i < fields_count(status, "next"); i++) {
         const struct resp_reply *step = fields_item(status, "next", i);
         buffer_append_str(out, i == 0 ? "next        " : "            ");
-        append_step(fields_text(step, "text"), fields_text(step, "command"), torc, out);
-        if (width == 0 || strstr(fields_text(step, "text"), "or remove it if") == NULL)
-            continue;
-        buffer_append_str(
-            out, "            or, once a new node has joined in its place:\n              ");
-        append_command("CLUSTER REPLACE ", torc, out);
-        layout_clean(out, fields_text(step, "node"));
-        buffer_append_str(out, " NEW-NODE\n");
+        const char *text = fields_text(step, "text"), *node = fields_text(step, "node");
+        if (width > 0 && strstr(text, "or remove it if") != NULL) {
+            buffer_append_str(out, "start node ");
+            layout_clean(out, node);
+            buffer_append_str(out,
+                              " again, or let a new node join and replace it:\n              ");
+            append_command("CLUSTER REPLACE ", torc, out);
+            layout_clean(out, node);
+            buffer_append_str(out, " NEW-NODE\n            ");
+            text = "or remove it if it is gone for good, and no node takes its place";
+        }
+        append_step(text, fields_text(step, "command"), torc, out);
     }
 }
 

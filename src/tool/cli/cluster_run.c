@@ -14,6 +14,7 @@
 #include "cli/oneshot.h"
 #include "cli/quit_key.h"
 #include "cli/screen.h"
+#include "cli/status_height.h"
 #include "cli/status_numbers.h"
 #include "cli/waiting.h"
 #include "client/fields.h"
@@ -26,6 +27,7 @@
 #define WATCH_EVERY_MS  1000
 #define JOIN_EVERY_MS   200
 #define JOIN_WAIT_MS    30000
+#define SPARE_LINES     2 /* of the window: for the cursor, and for the command or "q quits" */
 #define WORDS_MAX       12
 #define SEEN_TWICE      2     /* a plan may be empty for a moment between two moves */
 #define OUTCOME_WAIT_MS 10000 /* a member's state changes shortly after its last move */
@@ -191,6 +193,19 @@ void cluster_run_greet(struct client *client)
     screen_print(&page);
 }
 
+/* For --wait, a node that still applies its log after a start is not back yet. */
+static int awaited_code(const struct resp_reply *status, struct slice *ret_reason)
+{
+    int code = health_code(status, ret_reason);
+    for (size_t i = 0; code == CLI_OK && i < fields_count(status, "members"); i++) {
+        if (fields_int(fields_item(status, "members", i), "draining", 0) != 0) {
+            *ret_reason = slice_str("a node is draining, as after a start or before a stop");
+            code = CLUSTER_EXIT_DEGRADED;
+        }
+    }
+    return code;
+}
+
 /* Whether --wait may see a better outcome later. A wrong password or certificate stays wrong. */
 static bool may_improve(int st, const struct failure *failure, const struct resp_reply *reply,
                         struct slice *ret_obstacle)
@@ -203,7 +218,7 @@ static bool may_improve(int st, const struct failure *failure, const struct resp
     }
     *ret_obstacle = resp_reply_text(reply);
     return reply->type == RESP_REPLY_ERROR ? waiting_helps(reply)
-                                           : health_code(reply, ret_obstacle) != CLI_OK;
+                                           : awaited_code(reply, ret_obstacle) != CLI_OK;
 }
 
 /* The cluster's status, or a single node's. With --wait: the first that is ok, or the last. */
@@ -222,7 +237,7 @@ static int fetch_status(const struct args *args, struct client *client, struct f
     }
 }
 
-static bool append_cluster(const struct args *args, struct client *client,
+static void append_cluster(const struct args *args, struct client *client,
                            struct resp_reply *status, struct buffer *page)
 {
     size_t count;
@@ -232,7 +247,6 @@ static bool append_cluster(const struct args *args, struct client *client,
     append_torc(args, client, &torc);
     cluster_page_status(status, figures, (char *)torc.data, screen_width(), page);
     free(figures);
-    return !args->watch || append_moves(client, page);
 }
 
 static int print_status(const struct args *args, struct client *client, bool first)
@@ -254,7 +268,7 @@ static int print_status(const struct args *args, struct client *client, bool fir
         return client_error_is(&reply, "CLUSTERDOWN") ? CLUSTER_EXIT_DOWN : CLI_ERROR;
     }
     bool alone = reply.data != NULL;
-    int code = health_code(&reply, &reason);
+    int code = args->wait ? awaited_code(&reply, &reason) : health_code(&reply, &reason);
     if (args->output == OUTPUT_JSON) {
         if (alone)
             return print_alone_as_json(client, resp_reply_text(&reply));
@@ -263,10 +277,14 @@ static int print_status(const struct args *args, struct client *client, bool fir
     }
     if (alone)
         buffer_append_slice(&page, resp_reply_text(&reply));
-    else if (!append_cluster(args, client, &reply, &page))
-        code = CLI_ERROR;
+    else
+        append_cluster(args, client, &reply, &page);
     if (screen_width() > 0)
         status_numbers_unify(&page);
+    if (!alone && screen_height() > SPARE_LINES && (args->watch || code != CLI_OK))
+        status_height_fit(&page, screen_width(), screen_height() - SPARE_LINES, !args->watch);
+    if (!alone && args->watch && !append_moves(client, &page))
+        code = CLI_ERROR;
     args->watch ? screen_redraw(&page, first || alone, q_quits) : screen_print(&page);
     return code;
 }
@@ -704,8 +722,12 @@ int cluster_run(const struct args *args, struct client *client)
         fprintf(stderr, "torc: too many arguments: see torc cluster %s --help\n", what);
         return CLI_ERROR;
     }
-    if (word_is(what, "safe-to-stop"))
-        return run_safe_to_stop(args, client);
+    if (word_is(what, "safe-to-stop")) {
+        quit_key_enable();
+        int code = run_safe_to_stop(args, client);
+        quit_key_disable();
+        return code; /* q counts as Ctrl-C: after 0, a script would stop the node */
+    }
     return args->watch && args->output != OUTPUT_JSON ? watch_change(args, client, what)
                                                       : run_change(args, client, what);
 }

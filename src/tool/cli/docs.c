@@ -276,6 +276,9 @@ static void append_page(const struct command *command, unsigned width, struct bu
         buffer_printf(out, "%s%s", i < in_line ? " " : "\n    ", command->parts[i]);
     buffer_append_u8(out, '\n');
     append_summary(command->summary, width, out);
+    if (width > 0 && (strcmp(command->name, "keyspace create") == 0 ||
+                      strcmp(command->name, "keyspace alter") == 0))
+        buffer_append_str(out, "  units: seconds may be written as 1h or 2d, and bytes as 20GiB\n");
     if (command->complexity[0])
         buffer_printf(out, "  complexity: %s\n", command->complexity);
     if (command->since[0])

@@ -96,7 +96,10 @@ int misplaced_answer(struct client *client, struct docs **docs, const struct sli
     struct failure failure;
     enum option_id id = option_of(argv[0], argv[at]);
     CHECK(id != OPTION_COUNT);
-    if (id != OPTION_HELP) /* the word itself may hold a password */
+    if (id == OPTION_WAIT && slice_is_word(argv[0], "cluster") &&
+        is_among(argv[1], "safe-to-stop remove replace"))
+        failure_set(&failure, ST_INVALID, "the command was not run: to wait, give --watch.");
+    else if (id != OPTION_HELP) /* the word itself may hold a password */
         failure_set(&failure, ST_INVALID,
                     "the command was not run: option --%s %s. If the word is data, %s.",
                     options[id].name,

@@ -270,6 +270,14 @@ int oneshot_run(const struct args *args, struct client *client)
         return follow_run(args, client, argc, argv);
     if (st == 0)
         st = client_call(client, argc, argv, &failure, &reply);
+    struct slice *named =
+        st == 0 && is_typed ? typos_resolve_number(client, argc, argv, &reply) : NULL;
+    if (named != NULL) {
+        free(argv);
+        argv = named;
+        resp_reply_free(&reply);
+        st = client_call(client, argc, argv, &failure, &reply);
+    }
     if (st < 0) {
         failure_print(&failure);
         return CLI_ERROR;

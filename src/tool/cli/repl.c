@@ -218,6 +218,14 @@ static void run_command(struct repl *r, size_t argc, const struct slice *argv)
     struct timespec start, end;
     clock_gettime(CLOCK_MONOTONIC, &start);
     int st = client_call(r->client, argc, argv, &failure, &reply);
+    MEM_AUTO struct slice *named = st == 0 && r->terminal && !r->transaction
+                                       ? typos_resolve_number(r->client, argc, argv, &reply)
+                                       : NULL;
+    if (named != NULL) {
+        argv = named;
+        resp_reply_free(&reply);
+        st = client_call(r->client, argc, argv, &failure, &reply);
+    }
     r->unreachable = st < 0;
     if (st < 0) {
         r->transaction = false;

@@ -20,6 +20,11 @@ unsigned screen_width(void)
     return window().ws_col;
 }
 
+unsigned screen_height(void)
+{
+    return window().ws_row;
+}
+
 /* A page may be a server's own text, which must not control the terminal. */
 static void append_fitted(const struct buffer *page, unsigned width, struct buffer *out)
 {

@@ -8,6 +8,7 @@
 #define SCREEN_CUT_MARK "..."
 
 unsigned screen_width(void); /* 0: the output is no terminal */
+unsigned screen_height(void);
 void screen_print(const struct buffer *page);
 /* Replaces the previous page on a terminal, and follows it in a pipe. A page that is higher than
  * the window loses its end, so that its first lines stay in view. */

@@ -4,8 +4,11 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "base/mem.h"
+#include "base/number.h"
 #include "cli/docs.h"
 #include "cli/verbs.h"
+#include "client/fields.h"
 #include "client/quote.h"
 
 #define TYPED_BYTES 64
@@ -77,11 +80,52 @@ static void name_option(const struct docs *docs, size_t argc, const struct slice
     }
 }
 
+static bool name_of_number(struct client *client, size_t argc, const struct slice *argv,
+                           const struct resp_reply *reply, char name[CLIENT_KEYSPACE_BYTES_MAX + 1])
+{
+    struct failure ignored;
+    REPLY_AUTO struct resp_reply list = {0};
+    int64_t db;
+    if (argc < 3 || !slice_is_word(argv[0], "keyspace") || !isatty(STDERR_FILENO) ||
+        !client_error_is(reply, "ERR there is no keyspace") || number_parse_i64(argv[2], &db) < 0 ||
+        db <= 0 ||
+        client_call_words(client, &ignored, &list, 3,
+                          (const char *[]){"KEYSPACE", "LIST", "DETAILS"}) < 0)
+        return false;
+    for (size_t i = 0; i < list.count; i++)
+        if (fields_int(&list.items[i], "db", 0) == db)
+            return snprintf(name, CLIENT_KEYSPACE_BYTES_MAX + 1, "%s",
+                            fields_text(&list.items[i], "name")) > 0;
+    return false;
+}
+
+struct slice *typos_resolve_number(struct client *client, size_t argc, const struct slice *argv,
+                                   const struct resp_reply *reply)
+{
+    char name[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    for (size_t i = 1; i < argc; i++)
+        if (slice_is_word(argv[i], "drop") || slice_is_word(argv[i], "flush") ||
+            slice_is_word(argv[i], "force"))
+            return NULL;
+    if (!name_of_number(client, argc, argv, reply, name))
+        return NULL;
+    quote_fprintf(stderr, "That is the number of keyspace `%s`.\n", name);
+    struct slice *named = mem_alloc(argc * sizeof(*argv) + sizeof(name));
+    memcpy(named, argv, argc * sizeof(*argv));
+    named[2] = slice_str(memcpy(named + argc, name, strlen(name) + 1));
+    return named;
+}
+
 void typos_explain(struct client *client, size_t argc, const struct slice *argv,
                    const struct resp_reply *reply)
 {
     struct failure ignored;
     struct docs *docs = NULL;
+    char name[CLIENT_KEYSPACE_BYTES_MAX + 1];
+    if (name_of_number(client, argc, argv, reply, name)) {
+        fflush(stdout);
+        quote_fprintf(stderr, "That is the number of keyspace `%s`: give its name.\n", name);
+    }
     bool second = argc > 1 && client_error_is(reply, "ERR unknown subcommand");
     bool option = argc > 3 && slice_is_word(argv[0], "keyspace") &&
                   client_error_is(reply, "ERR syntax error");

@@ -11,12 +11,15 @@
 #include "cli/certs.h"
 #include "cli/cluster_run.h"
 #include "cli/etcd_init.h"
+#include "cli/screen.h"
 #include "cli/top.h"
 #include "cli/watch.h"
+#include "client/layout.h"
 #include "transfer/export.h"
 #include "transfer/import.h"
 
 #define SYNTAX_COLUMNS 33   /* in the help, a longer syntax gets its own line */
+#define LIST_COLUMNS   100  /* in a narrower window, so does each syntax of a group */
 #define WATCHED        (-1) /* see verbs.def */
 
 static const struct verb {
@@ -140,6 +143,7 @@ bool verbs_append_help(struct slice topic, const char *start, struct buffer *out
             continue;
         int len =
             snprintf(words, sizeof(words), "%s%s%s", v->first, v->second[0] ? " " : "", v->second);
+        CHECK((size_t)len < sizeof(words));
         bool whole =
             (size_t)len == topic.len || words[topic.len < sizeof(words) ? topic.len : 0] == ' ';
         if (topic.len > 0 && (topic.len > (size_t)len || !whole ||
@@ -147,7 +151,9 @@ bool verbs_append_help(struct slice topic, const char *start, struct buffer *out
             continue;
         len = snprintf(words + len, sizeof(words) - (size_t)len, " %s", v->syntax) + len;
         buffer_printf(out, "  %s%-*s", start, SYNTAX_COLUMNS, words);
-        if (len >= SYNTAX_COLUMNS)
+        if (topic.len > 0 && screen_width() > 0 && screen_width() < LIST_COLUMNS)
+            buffer_append_str(out, "\n      ");
+        else if (len >= SYNTAX_COLUMNS)
             buffer_printf(out, "\n  %*s", (int)strlen(start) + SYNTAX_COLUMNS, "");
         buffer_printf(out, "%s\n", v->help);
         any = true;
@@ -200,7 +206,9 @@ bool verbs_append_page(struct slice topic, struct buffer *out)
     }
     if (group == NULL)
         return false;
-    verbs_append_help(topic, "torc ", out);
+    BUFFER_AUTO struct buffer list = {0};
+    verbs_append_help(topic, "torc ", &list);
+    layout_fit(&list, screen_width(), out);
     buffer_printf(
         out, "\n`torc %s VERB --help` shows a verb's options, an example and its exit codes.\n",
         group);

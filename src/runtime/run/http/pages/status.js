@@ -55,8 +55,8 @@ function bytes(n) {
   if (n == null) return "–";
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let unit = 0;
-  for (; Math.round(n) >= 1024 && unit < units.length - 1; unit++) n /= 1024;
-  return `${unit === 0 || n >= 100 ? Math.round(n) : n.toFixed(1)} ${units[unit]}`;
+  for (; n >= 1024 && unit < units.length - 1; unit++) n /= 1024;
+  return `${unit === 0 ? Math.round(n) : (Math.floor(n * 10) / 10).toFixed(1)} ${units[unit]}`;
 }
 
 function latency(us) {
