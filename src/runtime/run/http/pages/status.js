@@ -55,8 +55,8 @@ function bytes(n) {
   if (n == null) return "–";
   const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
   let unit = 0;
-  for (; Math.round(n) >= 1024 && unit < units.length - 1; unit++) n /= 1024;
-  return `${unit === 0 || n >= 100 ? Math.round(n) : n.toFixed(1)} ${units[unit]}`;
+  for (; n >= 1024 && unit < units.length - 1; unit++) n /= 1024;
+  return `${unit === 0 ? Math.round(n) : (Math.floor(n * 10) / 10).toFixed(1)} ${units[unit]}`;
 }
 
 function latency(us) {
@@ -197,7 +197,7 @@ function drawHealth(s) {
     make("li", "", step === steps[0] ? "" : `Then ${step.text}${step.command ? ": " : "."}`,
       step.command ? make("code", "", typed(step.command)) : "",
       ...(step.text.includes("or remove it if")
-        ? [" or, once a new node has joined in its place: ", make("code", "", `torc cluster replace ${step.node} NEW-NODE`)] : []))));
+        ? [" or, once a new node has joined in its place: ", make("code", "", typed(`${step.command.replace("REMOVE", "REPLACE")} NEW-NODE`))] : []))));
 }
 
 // A full keyspace refuses writes although its nodes are healthy, so it has a notice of its own.
