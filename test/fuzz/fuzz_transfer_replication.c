@@ -75,7 +75,7 @@ static void check_info(struct slice info)
     m.receiver.is_connected = true;
     m.receiver.applied = 100;
     m.receiver.final = 0;
-    CHECK(forecast_warn(&m.mirror, &source.client, &failure) == 0);
+    CHECK(forecast_warn(&m.mirror, &source.client, stderr, &failure) == 0);
     CHECK(learn_field_ttls(&scan) == 0);
     CHECK(ask_offset(&m, &failure, &offset) < 0 || offset >= m.receiver.applied);
     CHECK(m.receiver.final == 0 || m.receiver.final == offset);

@@ -42,7 +42,7 @@ static int ask_kind(struct client *server, struct slice name, struct failure *fa
 }
 
 static int check_command(const struct mirror *m, struct client *source, struct slice name,
-                         uint64_t calls, struct failure *failure)
+                         uint64_t calls, FILE *out, struct failure *failure)
 {
     const char *danger = NULL;
     bool swaps = slice_is_word(name, "swapdb");
@@ -65,7 +65,7 @@ static int check_command(const struct mirror *m, struct client *source, struct s
             danger = at_source == KIND_WRITE ? ": Torc lacks it" : " if it writes: Torc lacks it";
     }
     if (danger != NULL)
-        quote_fprintf(stderr,
+        quote_fprintf(out,
                       "torc: WARNING: the source has run %.*s %" PRIu64
                       " %s. Another call would end the move%s.\n",
                       (int)name.len, (const char *)name.data, COUNTED(calls, "time", "times"),
@@ -73,7 +73,7 @@ static int check_command(const struct mirror *m, struct client *source, struct s
     return st;
 }
 
-int forecast_warn(const struct mirror *m, struct client *source, struct failure *failure)
+int forecast_warn(const struct mirror *m, struct client *source, FILE *out, struct failure *failure)
 {
     static const char before[] = "\ncmdstat_", after[] = ":calls=";
     REPLY_AUTO struct resp_reply info = {0};
@@ -81,14 +81,14 @@ int forecast_warn(const struct mirror *m, struct client *source, struct failure 
     if (info.type == RESP_REPLY_ERROR)
         fputs(
             "torc: the source hides its statistics, so its commands are not checked in advance.\n",
-            stderr);
+            out);
     const char *at = info.data != NULL ? strstr((const char *)info.data, before) : NULL;
     for (; st == 0 && at != NULL; at = strstr(at, before)) {
         at += strlen(before);
         const char *end = strstr(at, after);
         uint64_t calls = end != NULL ? strtoull(end + strlen(after), NULL, 10) : 0;
         if (calls > 0)
-            st = check_command(m, source, slice_make(at, (size_t)(end - at)), calls, failure);
+            st = check_command(m, source, slice_make(at, (size_t)(end - at)), calls, out, failure);
     }
     return st;
 }

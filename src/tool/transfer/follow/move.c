@@ -530,17 +530,29 @@ static int copy_changes(struct move *m, struct failure *failure)
     return st;
 }
 
+static int await_receiver(struct receiver *r, const _Atomic bool *flag, struct failure *failure)
+{
+    int st = 0;
+    while (st == 0 && !r->has_failed && !*flag)
+        st = pause_until(now_ms() + POLL_MS, failure);
+    return st < 0 || *flag ? st : (*failure = r->failure).status;
+}
+
+static int request_snapshot(struct move *m, struct failure *failure)
+{
+    int st = receiver_start(&m->receiver, failure);
+    m->complete_ms = m->mark_ms = now_ms();
+    report(m, "waiting", 0, "for %s", m->source->name);
+    return st < 0 ? st : await_receiver(&m->receiver, &m->receiver.is_accepted, failure);
+}
+
 static int copy_snapshot(struct move *m, struct failure *failure)
 {
     struct receiver *r = &m->receiver;
     char size[NUMBER_SIZE_TEXT_BYTES];
-    int st = receiver_start(r, failure);
-    m->complete_ms = m->mark_ms = now_ms();
-    report(m, "waiting", 0, "for a snapshot of %s", m->source->name);
-    while (st == 0 && !r->has_failed && !r->has_snapshot)
-        st = pause_until(now_ms() + POLL_MS, failure);
-    if (st < 0 || !r->has_snapshot)
-        return st < 0 ? st : (*failure = r->failure).status;
+    int st = await_receiver(r, &r->has_snapshot, failure);
+    if (st < 0)
+        return st;
     report(m, "loading", 0, "a snapshot of %s", number_format_size(size, r->snapshot.bytes));
     st = mirror_load(&m->mirror, &r->snapshot, failure);
     temp_file_close(&r->snapshot);
@@ -597,20 +609,25 @@ static int begin_move(struct move *m, struct failure *failure)
             "torc: %s\ntorc: following its only master as a replica. Move no slots meanwhile.\n",
             failure->text);
     }
+    MEM_AUTO char *warnings = NULL; /* kept until it is known whether they apply */
+    size_t warnings_bytes;
+    FILE *out = open_memstream(&warnings, &warnings_bytes);
+    CHECK(out != NULL);
     st = redis_source_use(m->source, 0, "0", failure);
     if (st == 0)
-        st = forecast_warn(&m->mirror, &m->source->client, failure);
+        st = forecast_warn(&m->mirror, &m->source->client, out, failure);
+    fclose(out);
     if (st == 0)
         st = ask_xdelex_calls(m, failure, &m->xdelex_calls);
     if (st == 0)
-        st = copy_snapshot(m, failure);
-    if (st != ST_DENIED || !m->receiver.has_failed || m->receiver.has_snapshot ||
-        m->source->is_cluster)
-        return st;
-    if (begin_keys(m, "forbids PSYNC", &why) == 0)
-        return 0;
-    failure_print(&why);
-    return st;
+        st = request_snapshot(m, failure);
+    if (st == ST_DENIED && m->receiver.has_failed && !m->source->is_cluster) {
+        if (begin_keys(m, "forbids PSYNC", &why) == 0)
+            return 0;
+        failure_print(&why);
+    }
+    fputs(warnings, stderr);
+    return st < 0 ? st : copy_snapshot(m, failure);
 }
 
 static int run_move(struct move *m, struct failure *failure)
@@ -639,7 +656,9 @@ static int run_move(struct move *m, struct failure *failure)
     }
     if (release(m, &why) < 0)
         return (*failure = why).status;
-    if (st == 0)
+    if (st == 0 && m->follows_keys) /* `keys` counts some twice, and new ones not at all */
+        report(m, "done", 0, "copied all keys; TTLs are running");
+    else if (st == 0)
         report(m, "done", 0, "copied %" PRIu64 " %s and %" PRIu64 " %s; TTLs are running",
                COUNTED(m->mirror.keys, "key", "keys"),
                COUNTED(m->mirror.writes, "write", "writes"));

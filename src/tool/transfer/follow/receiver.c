@@ -63,6 +63,8 @@ static int take(struct receiver *r, struct psync *p, struct slice bytes)
         return failure_set(&r->failure, ST_PROTOCOL,
                            "the source can't continue its stream where the connection broke. It "
                            "has restarted, or its repl-backlog-size is too small.");
+    if (p->is_full)
+        r->is_accepted = true;
     if (snapshot.len > 0)
         st = temp_file_append(&r->snapshot, snapshot, &r->failure);
     if (st < 0 || p->stage != PSYNC_STREAM)

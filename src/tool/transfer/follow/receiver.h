@@ -26,6 +26,7 @@ struct receiver {
     _Atomic uint64_t final;  /* the source is shutting down, and its stream ends here */
 
     /* Set by the thread: */
+    _Atomic bool is_accepted;  /* the source has announced a snapshot */
     _Atomic bool has_snapshot; /* from then on, the next two belong to the caller */
     struct temp_file snapshot;
     uint64_t snapshot_offset;
