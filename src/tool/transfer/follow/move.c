@@ -542,7 +542,7 @@ static int request_snapshot(struct move *m, struct failure *failure)
 {
     int st = receiver_start(&m->receiver, failure);
     m->complete_ms = m->mark_ms = now_ms();
-    report(m, "waiting", 0, "for %s", m->source->name);
+    report(m, "waiting", 0, "for a snapshot of %s", m->source->name);
     return st < 0 ? st : await_receiver(&m->receiver, &m->receiver.is_accepted, failure);
 }
 
