@@ -181,7 +181,7 @@ static bool may_hold_secret(const char *text)
 
 static void read_agent_body(struct slice body, struct told *told)
 {
-    char text[sizeof(told->message) + SECRET_CHARS_MIN]; /* a secret may cross the message's end */
+    char text[sizeof(told->message) + SECRET_CHARS_MIN] = ""; /* a secret may cross its end */
     json_t *all = json_loadb((const char *)body.data, body.len, 0, NULL);
     const char *message = json_string_value(json_object_get(all, "message"));
     if (message == NULL)

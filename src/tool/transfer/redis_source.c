@@ -108,7 +108,7 @@ static bool add_master(struct redis_source *s, const struct resp_reply *range, s
     bool named = host->data != NULL && host->len > 0 && host->data[0] != '?';
     snprintf(node.host, sizeof(node.host), "%s",
              named ? (const char *)host->data : s->url.address.host);
-    if (own.len > 0 && range->items[2].count > 2 &&
+    if (own.data != NULL && own.len > 0 && range->items[2].count > 2 &&
         slice_equal(resp_reply_text(&range->items[2].items[2]), own))
         node = s->url.address;
     if (is_known(s, &node))

@@ -74,7 +74,7 @@ static void test_help(void **state)
 static void test_several_servers(void **state)
 {
     struct failure failure;
-    struct address_list list = {.count = 1, .items = {{"x", 7400}}};
+    struct address_list list = {.count = 1, .items = {{.host = "x", .port = 7400}}};
     assert_int_equal(address_parse_list("a,b:1,[::1]:2,::3", &failure, &list), 0);
     assert_int_equal(list.count, 4);
     assert_string_equal(list.items[0].host, "a");
