@@ -595,25 +595,17 @@ static int release(struct move *m, struct failure *failure)
     return 0;
 }
 
-/* Chooses how to follow. A source with one master can be followed in either way. */
+/* Chooses how to follow. A source with one master is followed as a replica, if it allows that. */
 static int begin_move(struct move *m, struct failure *failure)
 {
     struct failure why;
-    int st = 0;
-    if (m->source->is_cluster) {
-        st = begin_keys(m, "is a cluster", failure);
-        if (st == 0 || m->source->node_count > 1)
-            return st;
-        fprintf(
-            stderr,
-            "torc: %s\ntorc: following its only master as a replica. Move no slots meanwhile.\n",
-            failure->text);
-    }
+    if (m->source->node_count > 1)
+        return begin_keys(m, "is a cluster", failure);
     MEM_AUTO char *warnings = NULL; /* kept until it is known whether they apply */
     size_t warnings_bytes;
     FILE *out = open_memstream(&warnings, &warnings_bytes);
     CHECK(out != NULL);
-    st = redis_source_use(m->source, 0, "0", failure);
+    int st = redis_source_use(m->source, 0, "0", failure);
     if (st == 0)
         st = forecast_warn(&m->mirror, &m->source->client, out, failure);
     fclose(out);
@@ -621,7 +613,7 @@ static int begin_move(struct move *m, struct failure *failure)
         st = ask_xdelex_calls(m, failure, &m->xdelex_calls);
     if (st == 0)
         st = request_snapshot(m, failure);
-    if (st == ST_DENIED && m->receiver.has_failed && !m->source->is_cluster) {
+    if (st == ST_DENIED && m->receiver.has_failed) {
         if (begin_keys(m, "forbids PSYNC", &why) == 0)
             return 0;
         failure_print(&why);

@@ -8,11 +8,12 @@
 #include "ring/slot.h"
 #include "transfer/compare.h"
 
-#define PASS_MS      1000 /* of each round */
-#define PAGE_KEYS    3000 /* a page ends at either */
-#define PAGE_BYTES   ((size_t)1 << 20)
-#define PAGE_STREAMS 256 /* the replies hold an entry each */
-#define TORC_NODE    REDIS_SOURCE_NODES_MAX
+#define PASS_MS          1000 /* of each round */
+#define PAGE_KEYS        3000 /* a page ends at either */
+#define PAGE_BYTES       ((size_t)1 << 20)
+#define PAGE_STREAMS     256 /* the replies hold an entry each */
+#define FINAL_PASSES_MAX 10  /* the writers wait meanwhile */
+#define TORC_NODE        REDIS_SOURCE_NODES_MAX
 
 struct database {
     int number; /* -1: it is not followed */
@@ -392,9 +393,15 @@ int rounds_finish(struct rounds *r, uint64_t quiet_ms, struct failure *failure)
 {
     r->copier.is_ending = true;
     r->is_quiet = false;
-    for (int st; (st = try_finish(r, quiet_ms, failure)) < 0 || needs_pass(r);)
+    unsigned passes = 0;
+    for (int st; (st = try_finish(r, quiet_ms, failure)) < 0 || needs_pass(r);) {
         if (st < 0 && recover(r, st, failure) < 0)
             return failure->status;
+        if (st == 0 && ++passes == FINAL_PASSES_MAX)
+            return failure_set(failure, ST_LIMIT,
+                               "the source keeps flushing, swapping or resharding. Stop that in "
+                               "all its databases before you switch.");
+    }
     copier_tell_left_out(&r->copier);
     return mirror_check_evictions(r->copier.mirror, EVICTIONS_END, failure);
 }
