@@ -20,6 +20,9 @@ static enum rank rank_of(const char *text, bool in_table, enum rank above)
         return above == ESSENTIAL ? REASON : above;
     if (strncmp(text, "health ", strlen("health ")) == 0)
         return ESSENTIAL;
+    if (strncmp(text, "at risk ", strlen("at risk ")) == 0 ||
+        strncmp(text, "refused ", strlen("refused ")) == 0)
+        return REASON;
     return strncmp(text, "next ", strlen("next ")) == 0 ? ADVICE : DETAIL;
 }
 

@@ -1,5 +1,6 @@
 /* The pages about the cluster, drawn from replies as the server writes them. */
 #include "cli/cluster_page.h"
+#include "cli/status_height.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -174,6 +175,17 @@ static void test_fit(void **state)
     expect_page(&fit, "health      one two three four five six\n"
                       "            seven eight nine\n"
                       "a_word_that_is_longer_than_any_line_of_this_narrow_terminal\n");
+}
+
+static void test_warnings_outlast_details(void **state)
+{
+    BUFFER_AUTO struct buffer page = {0};
+    buffer_append_str(&page, "health      degraded\nkeys        1\nbackup      none\n"
+                             "at risk     a disk\nrefused     a peer\n");
+    status_height_fit(&page, 80, 4, true);
+    buffer_append_u8(&page, '\0');
+    assert_non_null(strstr((const char *)page.data, "at risk     a disk\nrefused     a peer\n"));
+    assert_null(strstr((const char *)page.data, "backup"));
 }
 
 static void test_node_alone_as_json(void **state)
@@ -401,6 +413,7 @@ int main(void)
         cmocka_unit_test(test_no_member),
         cmocka_unit_test(test_move_that_waits),
         cmocka_unit_test(test_fit),
+        cmocka_unit_test(test_warnings_outlast_details),
         cmocka_unit_test(test_figures),
         cmocka_unit_test(test_node_alone_as_json),
         cmocka_unit_test(test_ring),
