@@ -696,6 +696,18 @@ static const char *misuse(const struct args *args)
     return args->follow && args->in_session ? "--follow does not run at the prompt" : NULL;
 }
 
+/* A cluster's only master may be migrating keys to a second one. It is compared as a standalone
+ * server if its user may not see that, or if some slots are unserved. */
+static struct masters *masters_to_compare(const struct redis_source *source)
+{
+    struct failure ignored;
+    struct masters *masters = masters_create(source, source->is_cluster);
+    if (source->node_count > 1 || masters_refresh(masters, &ignored) == 0)
+        return masters;
+    masters_free(masters);
+    return masters_create(source, false);
+}
+
 static int run(struct move *m, struct client *target, struct failure *failure, bool *ret_equal)
 {
     const struct args *args = m->args;
@@ -717,7 +729,7 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
     if (st < 0 || !args->verify)
         return st;
     if (m->masters == NULL)
-        m->masters = masters_create(m->source, m->source->node_count > 1);
+        m->masters = masters_to_compare(m->source);
     return compare_run(args, m->masters, target, failure, ret_equal);
 }
 
