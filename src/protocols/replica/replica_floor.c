@@ -150,6 +150,7 @@ static void answer_own(struct replica *r, uint64_t now_us)
         return;
     if (f->covers && (!dots_cover(&r->seen, &f->all) || !replica_sure(r)))
         return;
+    r->covered = f->covers ? r->agreed : r->covered;
     f->answered[r->self] = true;
     f->put = r->puts;
     round_step(r, now_us);
@@ -195,6 +196,7 @@ void floor_asked(struct replica *r, unsigned from, const struct raft_message *m)
     r->promised = q->stamp > r->promised ? q->stamp : r->promised;
     if (r->promise.round != q->round || r->promise.covers != covers) {
         if (!covers || (dots_cover(&r->seen, &all) && replica_sure(r))) {
+            r->covered = covers ? r->agreed : r->covered;
             replica_state_keep(r); /* logs the promised stamp and the dots, after all rows */
             r->promise = (struct replica_promise){
                 .round = q->round, .covers = covers, .to = from, .put = r->puts};

@@ -118,8 +118,9 @@ static bool known_adopt(struct replica *r, struct replica_owner *from, bool same
     if (purge > agreed || r->ops->merge(r->ctx, agreed) != 0)
         return false;
     /* A replica that took part in the floor rounds has agreed to every purge. So this one is an old
-     * copy, with values whose tombstones have been purged since. */
-    if (purge > r->agreed && r->remembers && !PLANTED(quorum_copy_taken)) {
+     * copy, with values whose tombstones have been purged since. `agreed` itself proves nothing: an
+     * old copy adopts it, and a round that was confirmed before the restore may still end. */
+    if (purge > r->covered && r->remembers && !PLANTED(quorum_copy_taken)) {
         r->outdated = r->silent = true;
         return false;
     }

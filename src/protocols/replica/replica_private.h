@@ -250,6 +250,7 @@ struct replica {
     bool fresh;             /* it started empty, and is still in doubt */
     uint64_t lost_to;       /* upper bound on the stamps of lost writes: see doubt_lost_to() */
     uint64_t agreed, purge; /* the floor */
+    uint64_t covered;       /* `agreed` at the start, or when it last confirmed a round */
     uint64_t promised;      /* new writes get a higher stamp, and judge expiry no earlier */
     struct dots seen;
     /* Log replay can rebuild the latest keys (replay.h): since this process last saved the state,

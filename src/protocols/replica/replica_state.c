@@ -118,7 +118,7 @@ int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home
     r->actor = s.actor;
     r->life = s.life;
     r->lost_to = s.lost_to;
-    r->agreed = s.agreed;
+    r->agreed = r->covered = s.agreed;
     r->purge = s.purge;
     r->promised = s.promised;
     r->behind = s.epoch > r->epoch;

@@ -4,8 +4,9 @@
 
 /* --- an old copy --- */
 
-/* The replica holds a value that was since deleted, and all others have purged the tombstone. */
-static bool copy_is_outdated(void)
+/* The replica holds a value that was since deleted, and all others have purged the tombstone.
+ * Before it learns that, it adopts the stamp `agreed` from a round in which it had no part. */
+static bool copy_is_outdated(uint64_t agreed)
 {
     struct hand h;
     struct raft_message m = {.code = MESSAGE_Q_WROTE};
@@ -17,6 +18,7 @@ static bool copy_is_outdated(void)
     buffer_append_slice(&copy, buffer_slice(&h.state));
     replica_free(h.core);
     core_start(&h, REPLICA_SAFE, buffer_slice(&copy));
+    floor_rise(h.core, agreed, 0);
     m.q_wrote.id = 7;
     tell(&h, 2, &m, NULL, DELETED);
     bool outdated = replica_outdated(h.core);
@@ -116,9 +118,10 @@ static void test_beaten_is_remembered(void **state)
 
 static void test_copy_begins_anew(void **state)
 {
-    assert_true(copy_is_outdated());
+    assert_true(copy_is_outdated(0));
+    assert_true(copy_is_outdated(DELETED));
     planted_bug = PLANTED_quorum_copy_taken;
-    assert_false(copy_is_outdated());
+    assert_false(copy_is_outdated(0));
     planted_bug = PLANTED_none;
 }
 
