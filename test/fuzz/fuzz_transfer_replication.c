@@ -11,7 +11,7 @@
 #define quote_fprintf     fake_fprintf
 #define redis_source_use  fake_use
 #include "transfer/follow/forecast.c"
-#include "transfer/follow/move.c"
+#include "transfer/follow/move_replica.c"
 #include "transfer/scan_collections.c"
 
 #include "base/check.h"
