@@ -22,8 +22,7 @@
 #define CLUSTER_RESERVE_PART  4 /* but at most this part of maxmemory */
 #define KEEPS_KEYS_TEXT                                                                           \
     "with persistence no key is evicted: those that do not fit in maxmemory are read from disk. " \
-    "For a cache, start with persistence no, or limit its keyspace: "                             \
-    "KEYSPACE ALTER %s MAXSIZE size POLICY allkeys-lru"
+    "For a cache, %slimit its keyspace: KEYSPACE ALTER %s MAXSIZE size POLICY allkeys-lru"
 
 static struct config_sizes sizes_for(const struct server *server, const struct settings *s)
 {
@@ -109,11 +108,18 @@ static void warn_of_limits(const struct node *node)
 #undef WARN
 }
 
+/* For KEEPS_KEYS_TEXT. A member of a cluster can't run without persistence. */
+static const char *other_cache(const struct server *server)
+{
+    return server_begins_alone(server) ? "start with persistence no, or " : "";
+}
+
 void server_memory_start(struct server *server)
 {
     struct settings *s = server->settings;
     if (server->durable && s->maxmemory_policy != POLICY_NOEVICTION) {
-        log_event(LOG_WARNING, "maxmemory_policy_ignored", "text=" KEEPS_KEYS_TEXT, "0");
+        log_event(LOG_WARNING, "maxmemory_policy_ignored", "text=" KEEPS_KEYS_TEXT,
+                  other_cache(server), "0");
         server->shared.node->ignored_policy = s->maxmemory_policy;
         s->maxmemory_policy = POLICY_NOEVICTION; /* what CONFIG GET and INFO show */
     }
@@ -144,7 +150,7 @@ int server_memory_check(const struct server *server, const struct settings *fres
     if (setting == CONFIG_INDEX_maxmemory_policy) {
         if (fresh->maxmemory_policy == POLICY_NOEVICTION)
             return 0;
-        snprintf(error, error_bytes, KEEPS_KEYS_TEXT, "name");
+        snprintf(error, error_bytes, KEEPS_KEYS_TEXT, other_cache(server), "name");
         return ST_INVALID;
     }
     uint64_t needed = sizes_for(server, fresh).maxmemory_needed;
