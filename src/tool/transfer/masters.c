@@ -37,7 +37,9 @@ int masters_use(struct masters *m, size_t node, const char *database, struct fai
     if (redis_source_use(s, 0, database != NULL ? database : s->database, failure) == 0)
         return 0;
     client_disconnect(&s->client);
-    return failure->status == ST_AGAIN ? ST_AGAIN : (failure->status = ST_CLOSED);
+    bool is_final = failure->status == ST_AGAIN ||
+                    (failure->status == ST_DENIED && strstr(failure->text, ": NOPERM") != NULL);
+    return is_final ? failure->status : (failure->status = ST_CLOSED);
 }
 
 int masters_call(struct masters *m, size_t node, size_t argc, const char *const *words,
@@ -117,7 +119,8 @@ static int ask_slots(struct masters *m, size_t node, struct failure *failure,
         if (slots->items[i].count > 2)
             missing -= (unsigned)slots->items[i].items[1].integer -
                        (unsigned)slots->items[i].items[0].integer + 1;
-    if (st < 0 || missing == 0)
+    m->has_unserved = st == 0 && missing != 0;
+    if (!m->has_unserved)
         return st;
     return failure_set(
         failure, ST_CLOSED,

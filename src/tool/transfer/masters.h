@@ -18,8 +18,9 @@ struct masters {
     struct redis_source *nodes[REDIS_SOURCE_NODES_MAX]; /* also replicas and former masters */
     size_t count;
     struct masters_map map;
-    size_t asked;   /* the node that is asked for the map first */
-    bool is_agreed; /* all masters had this map */
+    size_t asked;      /* the node that is asked for the map first */
+    bool is_agreed;    /* all masters had this map */
+    bool has_unserved; /* the last node that was asked lacks a master for some slots */
     /* A scan may have missed keys of the slot. Set when its nodes change; the caller resets it. */
     bool is_stale[REDIS_SOURCE_SLOTS];
 };

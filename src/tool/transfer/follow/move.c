@@ -181,14 +181,19 @@ static const char *misuse(const struct args *args)
 
 /* A cluster's only master may be migrating keys to a second one. It is compared as a standalone
  * server if its user may not see that, or if some slots are unserved. */
-static struct masters *masters_to_compare(const struct redis_source *source)
+static int choose_masters(struct move *m, struct failure *failure)
 {
-    struct failure ignored;
-    struct masters *masters = masters_create(source, source->is_cluster);
-    if (source->node_count > 1 || masters_refresh(masters, &ignored) == 0)
-        return masters;
-    masters_free(masters);
-    return masters_create(source, false);
+    m->masters = masters_create(m->source, m->source->is_cluster);
+    int st = m->source->node_count > 1 ? 0 : masters_refresh(m->masters, failure);
+    if (st != ST_DENIED && !m->masters->has_unserved)
+        return st;
+    fprintf(stderr,
+            "torc: WARNING: only this node is compared, so keys that have migrated to another are "
+            "not seen: %s\n",
+            failure->text);
+    masters_free(m->masters);
+    m->masters = masters_create(m->source, false);
+    return 0;
 }
 
 static int run(struct move *m, struct client *target, struct failure *failure, bool *ret_equal)
@@ -212,8 +217,8 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
     if (st < 0 || !args->verify)
         return st;
     if (m->masters == NULL)
-        m->masters = masters_to_compare(m->source);
-    return compare_run(args, m->masters, target, failure, ret_equal);
+        st = choose_masters(m, failure);
+    return st < 0 ? st : compare_run(args, m->masters, target, failure, ret_equal);
 }
 
 int move_run(const struct args *args, struct client *target)
