@@ -201,7 +201,8 @@ class Worker(Steady):
         return done, max((self.taken.get(job, -1) for job in done), default=-1)
 
     def check_found(self, found, least, most):
-        check_equal([job for job, step in list(self.taken.items()) if step < least and job not in found], [], "jobs that are no longer done")
+        taken = self.taken.copy()  # in one step: the worker's thread adds to it
+        check_equal([job for job, step in taken.items() if step < least and job not in found], [], "jobs that are no longer done")
 
 
 def check_moment(clients, server, begin, end):
