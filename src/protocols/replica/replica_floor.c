@@ -112,10 +112,11 @@ static void round_step(struct replica *r, uint64_t now_us)
     memset(f->answered, 0, sizeof(f->answered));
     if (!f->covers) {
         f->covers = true;
+        f->purge = r->agreed;
         round_ask(r, now_us);
         return;
     }
-    floor_rise(r, f->stamp, PLANTED(quorum_floor_one_round) ? f->stamp : r->agreed);
+    floor_rise(r, f->stamp, PLANTED(quorum_floor_one_round) ? f->stamp : f->purge);
     r->purges -= r->purges > 0;
     r->awaited = 0;
     round_end(r);

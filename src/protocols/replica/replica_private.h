@@ -203,7 +203,8 @@ struct replica_flushed {
 struct replica_round {
     bool on, covers; /* covers: step 2, which sends the union of all dots to all owners */
     uint64_t id, stamp, begun_us, asked_us;
-    uint64_t put; /* the put that must be synced before this owner's answer counts */
+    uint64_t put;   /* the put that must be synced before this owner's answer counts */
+    uint64_t purge; /* `agreed` when step 2 began: the owners confirm at least that */
     struct dots all;
     bool answered[MEMBERS_MAX];
 };

@@ -116,6 +116,40 @@ static void test_beaten_is_remembered(void **state)
     hand_end(&h);
 }
 
+/* All three owners answer the open step of the round. */
+static void answer_round(struct hand *h)
+{
+    struct replica *r = h->core;
+    struct raft_message m = {.code = MESSAGE_Q_AGREE};
+    buffer_clear(&h->scratch);
+    dots_encode(&h->scratch, &r->seen);
+    m.q_agree.round = r->round.id;
+    m.q_agree.covers = r->round.covers;
+    m.q_agree.dots = buffer_slice(&h->scratch);
+    replica_synced(r, replica_puts(r));
+    for (uint64_t id = 2; id <= 3; id++)
+        floor_agreed(r, (unsigned)replica_owner_of(r, id), &m);
+}
+
+/* A message that this owner sent before a power cut can bring a higher floor amid its round. The
+ * owners that have confirmed would take a purge up to that for proof that they are old copies. */
+static void test_round_purges_only_what_was_confirmed(void **state)
+{
+    struct hand h;
+    hand_start(&h);
+    h.core->purges = 1;
+    floor_tick(h.core, h.core->round_us);
+    assert_true(h.core->round.on);
+    answer_round(&h);
+    assert_true(h.core->round.covers);
+    floor_rise(h.core, DELETED, 0);
+    answer_round(&h);
+    assert_false(h.core->round.on);
+    assert_true(h.core->agreed > DELETED);
+    assert_int_equal(h.core->purge, 0);
+    hand_end(&h);
+}
+
 static void test_copy_begins_anew(void **state)
 {
     assert_true(copy_is_outdated(0));
@@ -408,6 +442,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_beaten_is_remembered),
         cmocka_unit_test(test_copy_begins_anew),
+        cmocka_unit_test(test_round_purges_only_what_was_confirmed),
         cmocka_unit_test(test_confirmed_actor_goes_on),
         cmocka_unit_test(test_unconfirmed_actor_ends_without_doubt),
         cmocka_unit_test(test_copy_hears_of_its_lost_writes),
