@@ -90,7 +90,7 @@ test test-core test-faults test-ecosystem test-all:
 .PHONY: test-arm
 test-arm: build ## an arm64 build under qemu-user: unit tests, released data, a cluster of both architectures (SUITES="released mixed")
 	tools/deps test
-	$(if $(filter mixed,$(or $(SUITES),mixed)),test/build-releases)
+	$(if $(filter mixed,$(or $(SUITES),mixed)),test/build-releases 0.4.0)
 	@$(MAKE) --no-print-directory build PRESET=arm64 BUILD=build/arm64
 	$(if $(filter unit,$(or $(SUITES),unit)),cmake --build build/arm64 --target units)
 	NATIVE_TORCD=$(abspath $(BUILD))/torcd TORC_BUILD=build/arm64/emulated TORC_TEST_SUITES=$(CURDIR)/test/arm/suites \
