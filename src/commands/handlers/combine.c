@@ -1,12 +1,14 @@
 /* Unions, intersections and differences of sets and of sorted sets: SUNION, ZINTERSTORE and so on.
  *
  * The result is built as a collection: the target of a STORE, or else one that is never saved. So
- * it has the order of its type, and the limits of a write bound its size. A source of a sorted
- * set's command may be a set, whose members have the score 1. */
+ * it has the order of its type, and the limits of a write bound its size. Only the reply to a small
+ * union of integers is merged instead. A source of a sorted set's command may be a set, whose
+ * members have the score 1. */
 #include <math.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "base/number.h"
 #include "call/handlers.h"
 #include "call/refusal.h"
 #include "handlers/zset.h"
@@ -16,6 +18,7 @@
 
 #define LOOK_AHEAD_MIN   256 /* members; see filter() */
 #define LOOK_AHEAD_TIMES 8
+#define MERGED_MAX       512 /* members; Redis keeps as many integers sorted */
 
 enum operation { UNION, INTER, DIFF };
 enum output { TO_REPLY, TO_KEY, TO_COUNT };
@@ -199,6 +202,56 @@ static void add_to_result(struct combination *all, struct element element)
         collection_load_add(&all->result, &element);
 }
 
+struct integer_member {
+    int64_t value;
+    struct slice name;
+};
+
+/* Merges a set into the ascending `from`, and appends the result to `to`. Returns false unless the
+ * set is inline, and has only ascending integers. */
+static bool merge_integers(struct collection *set, const struct buffer *from, struct buffer *to)
+{
+    const struct integer_member *old = (const struct integer_member *)from->data;
+    size_t taken = 0, count = from->len / sizeof(*old);
+    struct collection_walk walk;
+    struct element element;
+    int64_t last = INT64_MIN;
+    if (!set->nodes.head.is_inline)
+        return false;
+    collection_walk(set, 0, UINT64_MAX, false, &walk);
+    while (collection_next(&walk, &element)) {
+        struct integer_member m = {.name = element.member};
+        if (number_parse_i64(m.name, &m.value) != 0 || m.value <= last)
+            return false;
+        for (last = m.value; taken < count && old[taken].value <= m.value; taken++)
+            if (old[taken].value < m.value)
+                buffer_append(to, &old[taken], sizeof(m));
+        buffer_append(to, &m, sizeof(m));
+    }
+    for (; taken < count; taken++)
+        buffer_append(to, &old[taken], sizeof(*old));
+    return true;
+}
+
+/* Small sets of integers are sorted, so their union needs no collection. Returns false, without a
+ * reply, for other sets and for a large result. */
+static bool reply_integer_union(struct call *c, struct combination *all)
+{
+    BUFFER_AUTO struct buffer merged = {0};
+    for (int i = 0; i < all->count; i++) {
+        BUFFER_AUTO struct buffer before = merged;
+        merged = (struct buffer){0};
+        if (!merge_integers(&all->sources[i].key.collection, &before, &merged) ||
+            merged.len > MERGED_MAX * sizeof(struct integer_member) || !call_going(c))
+            return false;
+    }
+    const struct integer_member *members = (const struct integer_member *)merged.data;
+    reply_set(c, merged.len / sizeof(*members));
+    for (size_t i = 0; i < merged.len / sizeof(*members); i++)
+        reply_bulk(c, members[i].name);
+    return true;
+}
+
 static void unite(struct combination *all)
 {
     struct collection_walk walk;
@@ -270,6 +323,8 @@ static void combine(struct call *c, enum head_type type, enum operation operatio
             return;
         all.result.to = &target.collection;
     } else if (output == TO_REPLY) {
+        if (type == TYPE_SET && operation == UNION && reply_integer_union(c, &all))
+            return;
         const struct nodes *any = &all.sources[0].key.collection.nodes;
         collection_open(&unsaved, any->rows, any->owner, type, NULL);
         all.result.to = &unsaved;
