@@ -186,7 +186,8 @@ static void take_value(struct reader *x, unsigned key, uint32_t value)
 static void take_event(struct reader *x, const struct resp_reply *e)
 {
     struct world *w = x->of->scene->sim->world;
-    CHECK(e[0].data != NULL);
+    const uint8_t *kind = e[0].data;
+    CHECK(kind != NULL);
     if (is_word(&e[0], "flush")) {
         for (unsigned k = 0; k < KEYS; k++)
             x->keys[k] = (struct mirrored){.from_event = true};
@@ -196,7 +197,7 @@ static void take_event(struct reader *x, const struct resp_reply *e)
     int64_t *next = &x->next[e[5].integer];
     struct mirrored *m = &x->keys[key];
     bool set = is_word(&e[0], "set"), expired = is_word(&e[0], "expired");
-    world_note(w, 0, "reader %u: %s k%u %u, number %" PRId64, x->index, e[0].data, key,
+    world_note(w, 0, "reader %u: %s k%u %u, number %" PRId64, x->index, kind, key,
                queue_number(&e[2]), e[6].integer);
     if (*next >= 0 && e[6].integer != *next)
         world_fail(w, "event",
