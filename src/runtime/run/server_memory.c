@@ -108,6 +108,17 @@ static void warn_of_limits(const struct node *node)
 #undef WARN
 }
 
+static void warn_of_shards(const struct server *server)
+{
+    struct settings all = {.persistence = server->durable, .maxmemory = INT64_MAX};
+    uint64_t needed = sizes_for(server, &all).maxmemory_needed;
+    if (needed != 0)
+        log_event(LOG_WARNING, "memory_limit_too_low",
+                  "needed=%" PRIu64 " shards=%u text=the server may exceed the memory of its "
+                  "machine or container: raise that, or restart it with fewer shards",
+                  needed, server->sizes.shards);
+}
+
 /* For KEEPS_KEYS_TEXT. A member of a cluster can't run without persistence. */
 static const char *other_cache(const struct server *server)
 {
@@ -130,6 +141,8 @@ void server_memory_start(struct server *server)
                   "than maxmemory: raise it, or lower shards, table-memory, cache-memory or "
                   "block-cache-memory",
                   s->maxmemory, server->sizes.maxmemory_needed, server->sizes.shards);
+    else
+        warn_of_shards(server);
     apply(server, s);
     warn_of_limits(server->shared.node);
 }
@@ -188,17 +201,6 @@ static struct settings *settings_refitted(const struct server *server)
 #undef FOLLOW
     settings_unref(defaults);
     return s;
-}
-
-static void warn_of_shards(const struct server *server)
-{
-    struct settings all = {.persistence = server->durable, .maxmemory = INT64_MAX};
-    uint64_t needed = sizes_for(server, &all).maxmemory_needed;
-    if (needed != 0)
-        log_event(LOG_WARNING, "memory_limit_too_low",
-                  "needed=%" PRIu64 " shards=%u text=the server may exceed the memory of its "
-                  "machine or container: raise that, or restart it with fewer shards",
-                  needed, server->sizes.shards);
 }
 
 static void on_held(struct shard_hold *hold)
