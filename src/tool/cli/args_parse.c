@@ -511,8 +511,12 @@ static bool is_bare_host(const char *text)
 
 /* How many of the words name the server: "HOST PORT", "HOST:PORT", "IP" or none. No command is
  * called localhost, or has a digit, a dot or a colon in its name. */
-static int server_words(int count, char **words)
+static int server_words(option_set given, int count, char **words)
 {
+    if (given & OPTION_BIT(OPTION_SERVER))
+        return 0;
+    if (given & OPTION_BIT(OPTION_PORT))
+        return is_bare_host(words[0]);
     const char *colon = strrchr(words[0], ':');
     bool is_host = strcmp(words[0], "localhost") == 0 || strpbrk(words[0], "0123456789.:") != NULL;
     if (is_host && count > 1 && is_port(words[1]))
@@ -584,8 +588,7 @@ static int parse(int argc, char **argv, struct failure *failure, struct args *ar
     int st = apply_environment(args, failure), at = 1;
     bool is_command = false; /* said with "--" */
     while (st == 0 && at < argc && !is_command) {
-        bool has_server = args->given & (OPTION_BIT(OPTION_SERVER) | OPTION_BIT(OPTION_PORT));
-        int words = has_server ? 0 : server_words(argc - at, argv + at);
+        int words = server_words(args->given, argc - at, argv + at);
         is_command = strcmp(argv[at], "--") == 0;
         if (is_command)
             at++;

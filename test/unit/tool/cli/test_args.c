@@ -116,6 +116,11 @@ static void test_own_commands(void **state)
     assert_int_equal(a.action, ARGS_INTERACTIVE);
     assert_string_equal(a.servers.items[0].host, "10.0.0.1");
     assert_int_equal(a.servers.items[0].port, ADDRESS_PORT);
+    a = good("-p 7410 10.0.0.1");
+    assert_int_equal(a.action, ARGS_INTERACTIVE);
+    assert_string_equal(a.servers.items[0].host, "10.0.0.1");
+    assert_int_equal(a.servers.items[0].port, 7410);
+    assert_int_equal(good("-p 7410 n1 8001").operand_count, 2);
     assert_int_equal(good("fd00::a").action, ARGS_INTERACTIVE);
     assert_int_equal(good("[::1] get k").operand_count, 2);
     assert_int_equal(good("json.get k").operand_count, 2);
