@@ -7,7 +7,8 @@
  *      below G again, and answers with its dots.
  *   2. It sends the union of these dots to all owners. Each confirms once it has synced all of them
  *      and is not in doubt.
- *   3. When all have confirmed, `agreed` becomes G, and `purge` becomes the previous `agreed`.
+ *   3. When all have confirmed, `agreed` becomes G, and `purge` becomes what `agreed` was when
+ *      step 2 began.
  *
  * A delete needs two rounds because records have parts: a replica that has not seen the delete may
  * add to the old value with a stamp above the first G. The next round brings those dots to all
