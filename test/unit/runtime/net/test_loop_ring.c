@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -404,5 +405,10 @@ int main(void)
     };
     if (loop_probe(why) != 0)
         return skip_group(tests, ARRAY_SIZE(tests), "no io_uring here", why);
+    /* MANY socket pairs exceed the usual soft limit of 1,024 descriptors. */
+    struct rlimit files;
+    CHECK(getrlimit(RLIMIT_NOFILE, &files) == 0);
+    files.rlim_cur = files.rlim_max;
+    CHECK(setrlimit(RLIMIT_NOFILE, &files) == 0);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
