@@ -141,8 +141,7 @@ void server_memory_start(struct server *server)
                   "than maxmemory: raise it, or lower shards, table-memory, cache-memory or "
                   "block-cache-memory",
                   s->maxmemory, server->sizes.maxmemory_needed, server->sizes.shards);
-    else
-        warn_of_shards(server);
+    warn_of_shards(server);
     apply(server, s);
     warn_of_limits(server->shared.node);
 }
