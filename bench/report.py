@@ -15,7 +15,7 @@ CHART = "![Torc's throughput relative to its peers]"
 BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose figures come from other commands
 UNMEASURED = "This run did not measure it."
 INCOMPLETE = "These rows failed or ran out of time"
-QUOTED = "These rows come from the sections that they link to. etcd is the peer with Torc's guarantees."
+QUOTED = "These rows have the versions and method of the sections that they link to. etcd is the peer with Torc's guarantees."
 QUOTED_PARTS = "cluster", "cluster-queues", "failover"  # see with_quotes()
 MEDIAN_ROUND = "The rates are those of the round with the median ratio."
 SYNCED_WRITES = "Synced writes/s of 200 Redis clients, against etcd with its Go client"
@@ -596,8 +596,8 @@ def method() -> Blocks:
                  the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark` unless stated.
                  A load has 50 clients unless
                  stated, and its depth is the number of requests that each pipelines. A run saves each load's arguments and each
-                 server's rounds in `build/bench/results.json`. The headline uses `torc bench`, except that `redis-benchmark` sends
-                 `ZADD` and `MSET`. Options that are not stated have the tool's defaults."""),
+                 server's rounds in `build/bench/results.json`. Unless stated, the headline uses `redis-benchmark` for `ZADD` and
+                 `MSET`, and `torc bench` for the rest. Options that are not stated have the tool's defaults."""),
             text("""Servers and the load generator share the cores and talk over loopback. The generator can be the limit, and the
                  nodes of a cluster compete for the cores and the disk."""),
             text("""Unless a section says otherwise, single servers log every write and sync the log once a second. Redis and Valkey
