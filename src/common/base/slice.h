@@ -53,6 +53,7 @@ static inline struct slice slice_word(struct slice *rest)
     while (len < rest->len && !isspace(rest->data[len]))
         len++;
     struct slice word = slice_make(rest->data, len);
-    *rest = slice_make(rest->data + len, rest->len - len);
+    if (len > 0) /* an empty slice's data may be NULL */
+        *rest = slice_make(rest->data + len, rest->len - len);
     return word;
 }
