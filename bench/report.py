@@ -116,7 +116,9 @@ def sweep(part: Result) -> Blocks:
     return [text(f"""`valkey-benchmark` sends the requests of `bench/sweep.py` on {part['clients']} connections, at depth {part['depth']}.
                  All commands of a row count as one request. Strings have 100 bytes, under {part['strings']:,} keys. Other rows on one
                  node use {part['elements']} keys, and a collection has as many elements unless stated. Torc has one shard. On three nodes,
-                 clients connect to one node, and Valkey has two asynchronous replicas. `--only sweep --cases TEXT` measures single rows."""),
+                 clients connect to one node, and Valkey has two asynchronous replicas. There, pipelined `MULTI`s in a home share
+                 commits, while each script on spread keys waits for the commit of the one before it.
+                 `--only sweep --cases TEXT` measures single rows."""),
             *([text(f"{INCOMPLETE}: {'; '.join(part['missing'])}.")] if part["missing"] else []),
             "![Torc's CPU time relative to Valkey's, sorted by ratio](images/sweep.svg)",
             *costs({"cases": by_cpu_ratio(part["cases"])})]
@@ -330,15 +332,6 @@ def one_redis(part: Result) -> Blocks:
             *costs(part)]
 
 
-def pipelines(part: Result) -> Blocks:
-    if not part["cases"]:
-        return ["Not measured: it needs valkey-benchmark 9.1 or later."]
-    return [text(f"""A request is an `INCR` and an `EXPIRE` of one key. Each of {part['clients']} connections pipelines {part['depth']}
-                 of them to three nodes. In a home they share commits. On spread keys each script waits for the commit of the one
-                 before it. The peer is a primary with two replicas, and waits for neither."""),
-            *costs(part)]
-
-
 def spreading(part: Result) -> Blocks:
     def latency(when: str) -> str:
         return " / ".join(f"{part[when][name]:,.1f}" for name in ("p50", "p99", "max")) + " ms"
@@ -511,7 +504,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "types": ("Collections", types), "trees": ("Pipelined writes of collections", trees), "beyond": ("Beyond memory", beyond_memory),
     "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "similar-jobs": ("Similar jobs in a script", similar_jobs),
-    "one-redis": ("Three nodes as one Redis", one_redis), "pipelines": ("Pipelined transactions and scripts", pipelines),
+    "one-redis": ("Three nodes as one Redis", one_redis),
     "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move),
     "move-cluster": ("A move from a cluster", move_cluster), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands), "edits": ("Edits of a long string", edits),
