@@ -31,7 +31,8 @@ static inline bool slice_equal(struct slice a, struct slice b)
 /* In any case of its ASCII letters, as words of commands and settings are written. */
 static inline bool slice_is_word(struct slice s, const char *word)
 {
-    return s.len == strlen(word) && strncasecmp((const char *)s.data, word, s.len) == 0;
+    return s.len == strlen(word) &&
+           (s.len == 0 || strncasecmp((const char *)s.data, word, s.len) == 0);
 }
 
 /* Byte order of memcmp, the shorter first among equals: the order of keys everywhere in Torc. */
