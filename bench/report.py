@@ -15,7 +15,8 @@ CHART = "![Torc's throughput relative to its peers]"
 BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose figures come from other commands
 UNMEASURED = "This run did not measure it."
 INCOMPLETE = "These rows failed or ran out of time"
-QUOTED = "These rows have the versions and method of the sections that they link to. etcd is the peer with Torc's guarantees."
+QUOTED = ("These rows have the versions and method of the sections that they link to. Against etcd, the peer with Torc's guarantees,\n"
+          "each rate is that server's median, so dividing them need not give the ratio.")
 QUOTED_PARTS = "cluster", "cluster-queues", "failover"  # see with_quotes()
 MEDIAN_ROUND = "The rates are those of the round with the median ratio."
 SYNCED_WRITES = "Synced writes/s of 200 Redis clients, against etcd with its Go client"
