@@ -47,6 +47,9 @@ function count(n) { return n == null ? "–" : n.toLocaleString("en-US"); }
 
 function plural(n, one) { return `${count(n)} ${one}${n === 1 ? "" : "s"}`; }
 
+// Groups the digits of the counts in a sentence of the server.
+function grouped(text) { return text.replace(/(?<= )\d{4,}(?= (keys|entries|partitions)\b)/g, (digits) => count(BigInt(digits))); }
+
 function short(n) { return n.toLocaleString("en-US", { notation: "compact" }); }
 
 function percent(permille) { return permille == null ? "–" : `${permille / 10} %`; }
@@ -320,7 +323,7 @@ function drawKeyspaces(all) {
     .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   $("keyspaces-table").hidden = shown.length === 0;
   show("keyspaces", ...shown.map(keyspaceRow));
-  show("keyspaces-note", !all ? "To see them, this user needs the rights to run KEYSPACE LIST and KEYSPACE INFO."
+  show("keyspaces-note", !all ? "To see them, this user needs permission to run KEYSPACE LIST and KEYSPACE INFO."
     : all.length === 0 ? "They are not known yet."
       : [shown.length < all.length ? `Not shown: ${plural(all.length - shown.length, "empty database")}.` : "",
         shown.some((k) => k.estimated) ? "≈ marks an estimate." : ""].join(" ").trim());
@@ -328,7 +331,7 @@ function drawKeyspaces(all) {
 
 function drawEvents(s) {
   show("events", ...s.events.slice(0, allEvents ? undefined : EVENTS_SHOWN).map((e) =>
-    make("li", e.kind, make("i"), make("span", "faint", moment(e.at_ms, s.now_ms)), make("span", "what", e.text),
+    make("li", e.kind, make("i"), make("span", "faint", moment(e.at_ms, s.now_ms)), make("span", "what", grouped(e.text)),
       make("span", "faint ago", `${span(s.now_ms - e.at_ms)} ago`))));
   $("events-more").hidden = s.events.length <= EVENTS_SHOWN;
   $("events-more").setAttribute("aria-expanded", allEvents);
@@ -340,7 +343,7 @@ function drawFacts({ backup, tls, cluster }) {
     ["Points in time", backup.points_say, backup.archive_stopped],
     ["Certificate", tls.certificate_says, tls.certificate_soon], ["Links without TLS", tls.plain_says],
     ["Redis mode", cluster?.redis_mode_says], ["Leaders", cluster?.leaders_say], ["Spreading", cluster?.spreading_says],
-    ...(cluster?.recovery ?? []).slice(0, RECOVERY_SHOWN).map((note, i) => [i ? "" : "Recovery", note.text]),
+    ...(cluster?.recovery ?? []).slice(0, RECOVERY_SHOWN).map((note, i) => [i ? "" : "Recovery", grouped(note.text)]),
     ["Different builds", cluster?.builds_say], ["Conflicts", cluster?.conflicts_say, true]];
   show("facts", ...facts.filter((fact) => fact[1]).flatMap(([name, text, bad]) => [make("dt", "", name), make("dd", bad ? "bad" : "", text)]));
 }
