@@ -154,12 +154,14 @@ simulate: configure ## each planted bug, and some seeds of each workload (LONG=1
 	TORC_BUILD=$(BUILD) test/simulate
 
 .PHONY: soak
+# The simulator has no I/O backend, so it alone needs no second pass.
+soak: does_io = $(filter-out simulator,$(or $(SUITES),all))
 soak: ## all unit tests under ASan; all tiers with LONG=1 (more rounds, longer faults), then with epoll; hours
 	$(prepare_tiers)
 	$(if $(SUITES),,$(MAKE) asan)
 	seed=$${SIM_FIRST_SEED:-$$(shuf -i 10000-2000000000 -n 1)}; echo "make $@: SIM_FIRST_SEED=$$seed"; \
 	SIM_FIRST_SEED=$$seed TORC_BUILD=$(BUILD) LONG=1 SUITE_SECONDS_MAX=10800 test/run $(SUITES); long=$$?; \
-	TORC_BUILD=$(BUILD) TORC_IO_BACKEND=epoll test/run $(SUITES) && exit $$long
+	$(if $(does_io),TORC_BUILD=$(BUILD) TORC_IO_BACKEND=epoll test/run $(SUITES) &&) exit $$long
 
 .PHONY: cluster-faults
 cluster-faults: all ## clusters of real processes under faults, for half an hour
