@@ -582,6 +582,48 @@ static void test_slow_snapshot(void **state)
     rig_end(&rig);
 }
 
+/* Returns the most snapshots that a returning node with that memory has received at a time. */
+static unsigned snapshots_at_a_time(uint64_t memory_bytes)
+{
+    struct groups_counters c = {0};
+    unsigned most = 0;
+    rig_start(&rig, 14, 3);
+    rig.often_flush = true;
+    rig.keep_bytes = 500;
+    rig_run(&rig, 3000000);
+    process_die(rig.p[3], PROCESS_KILL);
+    rig_run(&rig, 20000000);
+    rig.loading = false;
+    rig_run(&rig, 10000000); /* all is flushed */
+    for (unsigned i = 1; i <= 2; i++)
+        pace_set(&host_of(&rig, i)->on.node->moves, 10000, process_mono_us(rig.p[i]));
+    assert_int_equal(process_start(rig.p[3]), 0);
+    host_of(&rig, 3)->on.node->large.memory_bytes = memory_bytes;
+    for (unsigned i = 0; i < 6000 && c.snapshots_installed < GROUPS; i++) {
+        rig_run(&rig, 20000);
+        groups_counters(host_of(&rig, 3)->on.groups, &c);
+        unsigned begun = 0;
+        for (unsigned n = 1; n <= 2; n++)
+            for (unsigned g = 0; g < GROUPS; g++) {
+                struct group_sending s;
+                begun += group_sending(group_of(&rig, n, g), rig.id[3][g], &s) && s.sent > 0;
+            }
+        most = c.snapshots_installed == 0 && begun > most ? begun : most;
+    }
+    assert_int_equal(c.snapshots_installed, GROUPS);
+    rig_run(&rig, 2000000);
+    rig_check(&rig);
+    verdict(&rig, 14);
+    rig_end(&rig);
+    return most;
+}
+
+static void test_snapshots_wait_for_memory(void **state)
+{
+    assert_int_equal(snapshots_at_a_time(1u << 30), GROUPS);
+    assert_int_equal(snapshots_at_a_time(1u << 20), 1);
+}
+
 static uint64_t rows_of(struct process *p)
 {
     struct tier *tier = process_tier(p);
@@ -860,6 +902,7 @@ int main(void)
         cmocka_unit_test(test_quiet),
         cmocka_unit_test(test_one_voter),
         cmocka_unit_test(test_slow_snapshot),
+        cmocka_unit_test(test_snapshots_wait_for_memory),
         cmocka_unit_test(test_paced_snapshot),
         cmocka_unit_test(test_two_hold_the_same_entries),
         cmocka_unit_test(test_spill_leaves_half),

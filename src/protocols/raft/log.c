@@ -56,6 +56,8 @@ static void rows_grow(struct raft_log *log)
     if (log->tail != NULL) {
         tail->bytes = log->tail->bytes;
         tail->unapplied_bytes = log->tail->unapplied_bytes;
+        tail->shed_bytes = log->tail->shed_bytes;
+        tail->shed_count = log->tail->shed_count;
     }
     free(log->tail);
     log->tail = tail;
@@ -195,6 +197,8 @@ void raft_log_applied(struct raft *r, uint64_t index)
         const struct raft_tail_row *row = raft_log_row(r, i);
         if (row != NULL)
             log->tail->unapplied_bytes -= row->len + RAFT_ENTRY_EXTRA;
+        else if (log->tail != NULL && log->tail->shed_count != 0) /* taken to be of average size */
+            log->tail->shed_bytes -= log->tail->shed_bytes / log->tail->shed_count--;
     }
     r->applied = index;
     const struct raft_tail *tail = log->tail;
@@ -203,15 +207,35 @@ void raft_log_applied(struct raft *r, uint64_t index)
         rows_drop_to(log, tail->first);
 }
 
-void raft_log_spill(struct raft *r, uint64_t index)
+static void rows_shed_to(struct raft *r, uint64_t index)
 {
     struct raft_log *log = &r->log;
     index = index < r->commit ? index : r->commit;
     index = index < r->durable ? index : r->durable;
-    for (uint64_t i = raft_tail_first(log); i <= index; i++)
-        if (i > r->applied)
-            log->tail->unapplied_bytes -= row_at(log, i)->len + RAFT_ENTRY_EXTRA;
+    for (uint64_t i = raft_tail_first(log); i <= index; i++) {
+        if (i <= r->applied)
+            continue;
+        uint64_t bytes = row_at(log, i)->len + RAFT_ENTRY_EXTRA;
+        log->tail->unapplied_bytes -= bytes;
+        log->tail->shed_bytes += bytes;
+        log->tail->shed_count++;
+    }
     rows_drop_to(log, index);
+}
+
+void raft_log_shed(struct raft *r)
+{
+    /* Reading a long entry back at once would take more memory than keeping it. */
+    const struct raft_tail_row *next = raft_log_row(r, r->applied + 1);
+    if (next == NULL || next->len <= r->limits->append_bytes_max)
+        rows_shed_to(r, r->commit);
+}
+
+void raft_log_spill(struct raft *r, uint64_t index)
+{
+    rows_shed_to(r, index);
+    if (r->log.tail != NULL)
+        r->log.tail->shed_bytes = r->log.tail->shed_count = 0;
 }
 
 void raft_log_rest(struct raft *r)

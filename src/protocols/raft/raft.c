@@ -178,6 +178,9 @@ static int dispatch(struct raft *r, const struct raft_event *event)
     case RAFT_APPLIED:
         on_applied(r, event->applied);
         return ST_OK;
+    case RAFT_SHED:
+        raft_log_shed(r);
+        return ST_OK;
     case RAFT_SPILL:
         raft_log_spill(r, event->spill);
         raft_room_again(r);
@@ -303,6 +306,11 @@ void raft_status(const struct raft *r, struct raft_status *ret_status)
 uint64_t raft_term(const struct raft *r)
 {
     return r->term;
+}
+
+uint64_t raft_held_bytes(const struct raft *r)
+{
+    return r->log.tail != NULL ? r->log.tail->unapplied_bytes : 0;
 }
 
 uint64_t raft_leader(const struct raft *r)

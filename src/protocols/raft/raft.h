@@ -22,10 +22,10 @@
  * index and term agree below; a leader has all committed entries; an entry once given as committed
  * never changes; READ_READY's index is at least that of any write answered before the READ came.
  *
- * Memory: entries not yet applied or spilled, and a tail of at most tail_bytes_max below, are held
- * here; older ones are read through struct raft_reader. An idle group with three members costs less
- * than 1 KiB. No timers of its own: it is told the time with every event and says when it wants the
- * next (raft_due_us). */
+ * Memory: entries not yet applied, shed or spilled, and a tail of at most tail_bytes_max below, are
+ * held here; older ones are read through struct raft_reader. An idle group with three members costs
+ * less than 1 KiB. No timers of its own: it is told the time with every event and says when it
+ * wants the next (raft_due_us). */
 #pragma once
 
 #include <stdbool.h>
@@ -130,6 +130,9 @@ enum raft_event_type {
     RAFT_SNAPSHOT_STORED, /* answers RAFT_ACTION_SNAPSHOT_STORE */
     RAFT_LIMITS,          /* the caller changed the times in struct raft_limits */
     RAFT_UNLINKED,        /* the link to the leader's node is down; a hint, which may be repeated */
+    /* Unapplied entries leave memory as with RAFT_SPILL, unless the next one is long. But they
+     * still count against the room for more. */
+    RAFT_SHED,
     /* For a replica that can't apply for a while (group/group_repair.h). */
     RAFT_SPILL,   /* entries up to index leave memory, as far as they are committed and durable */
     RAFT_ABSTAIN, /* whether it may not stand for election. ST_AGAIN: it is no follower */
@@ -288,6 +291,7 @@ struct raft_status {
 void raft_status(const struct raft *r, struct raft_status *ret_status);
 uint64_t raft_term(const struct raft *r);                    /* as in the status */
 uint64_t raft_leader(const struct raft *r);                  /* likewise */
+uint64_t raft_held_bytes(const struct raft *r);              /* of unapplied entries in memory */
 const struct raft_config *raft_config(const struct raft *r); /* in force: the log's last */
 /* The configuration in force at an index not below the compacted one. */
 void raft_config_at(const struct raft *r, uint64_t index, struct raft_config *ret_config);

@@ -33,9 +33,10 @@ struct raft_tail_row {
 };
 
 struct raft_tail {
-    uint64_t first;           /* rows hold first..last_index */
-    uint64_t bytes;           /* of applied and other rows together */
-    uint64_t unapplied_bytes; /* of those not applied */
+    uint64_t first;                  /* rows hold first..last_index */
+    uint64_t bytes;                  /* of applied and other rows together */
+    uint64_t unapplied_bytes;        /* of those not applied */
+    uint64_t shed_bytes, shed_count; /* unapplied entries that RAFT_SHED has taken from the rows */
     uint32_t head, cap;
     struct raft_tail_row rows[]; /* a ring */
 };
@@ -246,7 +247,7 @@ static inline uint64_t raft_tail_first(const struct raft_log *log)
 }
 static inline uint64_t raft_unapplied_bytes(const struct raft *r)
 {
-    return r->log.tail != NULL ? r->log.tail->unapplied_bytes : 0;
+    return r->log.tail != NULL ? r->log.tail->unapplied_bytes + r->log.tail->shed_bytes : 0;
 }
 uint64_t raft_log_term(const struct raft *r, uint64_t index); /* base <= index <= last */
 void raft_log_append(struct raft *r, uint64_t term, uint8_t type, struct slice data);
@@ -255,6 +256,7 @@ void raft_log_reset(struct raft *r, uint64_t index, uint64_t term, const struct 
 /* The highest index up to `index` whose term is not above `term`; not below base. */
 uint64_t raft_log_find(const struct raft *r, uint64_t index, uint64_t term);
 void raft_log_applied(struct raft *r, uint64_t index); /* it was not before */
+void raft_log_shed(struct raft *r);
 void raft_log_spill(struct raft *r, uint64_t index);
 void raft_log_rest(struct raft *r); /* gives the tail back when nothing is going on */
 void raft_on_compacted(struct raft *r, uint64_t index);

@@ -115,6 +115,9 @@ struct replica_ops {
     uint32_t (*outlived)(void *ctx, uint32_t keyspace, uint64_t stamp);
     /* Whether `bytes` more of rows fit; NULL: always. Rows in messages are already admitted. */
     bool (*room)(void *ctx, uint64_t bytes);
+    /* The size of a page of rows, up to REPLICA_PAGE_BYTES; NULL: that. All partitions may hold a
+     * page at the same time. */
+    uint32_t (*page_bytes)(void *ctx);
     /* Returns ST_OK, also for tombstones and expired records; ST_NOTFOUND; or ST_COLD if the row
      * has to be fetched. The record is valid until the next put or turn. */
     int (*get)(void *ctx, const struct key *key, enum replica_access how,

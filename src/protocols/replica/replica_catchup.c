@@ -277,6 +277,7 @@ static void stream_apply(struct replica *r)
         }
         s->at = s->ops.len - left.len;
     }
+    buffer_free(&s->ops); /* the next page may take long */
     if (!s->more) {
         stream_done(r);
         return;

@@ -296,7 +296,7 @@ void flushed_tick(struct replica *r, uint64_t now_us)
     f->at = 0;
     f->walk = (struct replica_walk){.lacks_beyond = &none,
                                     .from = buffer_slice(&f->from),
-                                    .bytes_max = REPLICA_PAGE_BYTES,
+                                    .bytes_max = replica_page_bytes(r),
                                     .page = on_page,
                                     .out = &f->ops};
     r->ops->walk(r->ctx, &f->walk);

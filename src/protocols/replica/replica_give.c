@@ -170,7 +170,8 @@ unsigned replica_give(struct replica *r, unsigned looks_max)
         return 0;
     g->looks = false;
     size_t end = g->page_at + r->latest.pool->block_bytes;
-    while (g->at < g->keys.len && g->at < end && g->ops.len < REPLICA_PAGE_BYTES) {
+    size_t page_bytes = replica_page_bytes(r);
+    while (g->at < g->keys.len && g->at < end && g->ops.len < page_bytes) {
         if (looks >= looks_max) {
             keys_go_on(r);
             return looks;
@@ -224,7 +225,7 @@ static void give_begin(struct replica *r, unsigned from, const struct message_q_
     g->listed = latest_lacking(&r->latest, &g->lacks_beyond, &g->seen, &g->keys);
     g->walk = (struct replica_walk){.lacks_beyond = &g->lacks_beyond,
                                     .gives = true,
-                                    .bytes_max = REPLICA_PAGE_BYTES,
+                                    .bytes_max = replica_page_bytes(r),
                                     .page = on_page,
                                     .out = &g->ops};
     page_begin(r, now_us);

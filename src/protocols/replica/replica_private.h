@@ -331,6 +331,10 @@ static inline bool replica_is_actor(uint64_t id, uint64_t actor)
     return id << DOTS_ACTOR_RANDOM_BITS == actor >> DOTS_ACTOR_RANDOM_BITS
                                                         << DOTS_ACTOR_RANDOM_BITS;
 }
+static inline uint32_t replica_page_bytes(const struct replica *r)
+{
+    return r->ops->page_bytes != NULL ? r->ops->page_bytes(r->ctx) : REPLICA_PAGE_BYTES;
+}
 enum replica_space replica_space(const struct replica *r, const struct key *key);
 /* Saves that this keyspace incarnation is known here. Call it before confirming that to others. */
 void replica_told_space(struct replica *r, uint32_t keyspace);

@@ -77,7 +77,7 @@ void recall_tick(struct replica *r, uint64_t now_us)
     c->walks = true;
     dots_recall(&r->seen);
     c->walk = (struct replica_walk){
-        .lacks_beyond = &none, .bytes_max = REPLICA_PAGE_BYTES, .page = on_page, .out = &c->ops};
+        .lacks_beyond = &none, .bytes_max = replica_page_bytes(r), .page = on_page, .out = &c->ops};
     r->ops->walk(r->ctx, &c->walk);
 }
 

@@ -190,6 +190,8 @@ void group_pass(struct group *g)
             group_apply_ready(g);
         if (unlikely(g->work->rows.left > 0 || g->pressed))
             group_backlog_waits(g);
+        if (unlikely(g->applied < g->commit))
+            group_backlog_shed(g);
         if (likely(!group_barrier_waits(g)))
             group_flush_entry(g);
     }

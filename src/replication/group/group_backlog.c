@@ -1,6 +1,8 @@
 #include "group/group_backlog.h"
 
 #include "group/group_private.h"
+#include "group/group_repair.h"
+#include "node/shares.h"
 
 #define TURN_READS      64   /* the least budget, for all groups of a shard together */
 #define BACKLOG_ENTRIES 16   /* a replica has a backlog if more than these wait, */
@@ -41,6 +43,15 @@ void group_backlog_waits(struct group *g)
     const struct groups_cluster *of = g->of->options.of;
     if (of != NULL && group_has_backlog(g))
         of->tell_backlog(g->shard, g->id);
+}
+
+void group_backlog_shed(struct group *g)
+{
+    if (g->leads || g->state != GROUP_RUNNING || group_repairing(g))
+        return;
+    uint64_t bytes = shares_limit(g->shard->node, SHARE_UNAPPLIED) / g->of->count;
+    if (raft_held_bytes(g->raft) > bytes)
+        group_step(g, &(struct raft_event){.type = RAFT_SHED});
 }
 
 void groups_backlog_turn_end(struct groups *gs)

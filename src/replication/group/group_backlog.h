@@ -7,7 +7,9 @@
  *   inline reads, so that it keeps up with leaders that are as busy.
  * - The replica may have the whole log long before it has applied it, and as a leader it would
  *   serve nothing until then. So it tells the other owners, and leader balancing waits for it.
- *   If it wins an election, it hands over to a replica without a backlog. */
+ *   If it wins an election, it hands over to a replica without a backlog.
+ * - All groups of a shard may have a backlog at once. So each keeps only its part of
+ * SHARE_UNAPPLIED in memory, and reads the other entries back from the log. */
 #pragma once
 
 #include "group/group.h"
@@ -20,4 +22,5 @@ bool group_backlog_ask(struct group *g, const struct key *key);
 bool group_has_backlog(const struct group *g);
 /* Call whenever the next entry has to wait for rows, or for room in the table. */
 void group_backlog_waits(struct group *g);
+void group_backlog_shed(struct group *g); /* call when committed entries stay unapplied */
 void groups_backlog_turn_end(struct groups *gs);

@@ -8,7 +8,10 @@
  * receiver that needs an earlier one gets a new stream.
  *
  * The log has to be kept from an export's index until its receiver has caught up. So a shard runs
- * only a few exports at a time, which then end soon. One that waits for its turn needs no log. */
+ * only a few exports at a time. One that waits for its turn needs no log.
+ *
+ * A snapshot may also have to wait at its receiver (group_snapshot.c). Its first chunk is repeated
+ * meanwhile, and is therefore short. */
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -17,12 +20,13 @@
 #include "group/group_pins.h"
 #include "group/group_repair.h"
 
-#define SENDING_LEAST_US 1000000  /* a rate over less says nothing */
-#define RUNNING_MAX      8        /* exports of a shard whose receivers ask for chunks */
-#define RUNNING_US       2000000  /* since the receiver was last heard */
-#define POLL_US          20000    /* while an export waits to open */
-#define FLUSH_WAIT_US    30000000 /* then a repair is refused, and asks another replica */
-#define IDLE_US          60000000
+#define SENDING_LEAST_US  1000000  /* a rate over less says nothing */
+#define RUNNING_MAX       8        /* exports of a shard whose receivers ask for chunks */
+#define RUNNING_US        2000000  /* since the receiver was last heard */
+#define POLL_US           20000    /* while an export waits to open */
+#define FLUSH_WAIT_US     30000000 /* then a repair is refused, and asks another replica */
+#define FIRST_CHUNK_BYTES 4096
+#define IDLE_US           60000000
 
 struct group_export {
     struct group *group;
@@ -373,6 +377,13 @@ bool group_sending(const struct group *g, uint64_t to, struct group_sending *ret
     return false;
 }
 
+static uint32_t export_chunk_bytes(const struct group_export *x)
+{
+    uint32_t bytes = x->group->of->options.limits.snapshot_chunk_bytes;
+    bool may_wait = x->repair_node == 0 && x->wanted_offset == 0;
+    return may_wait && bytes > FIRST_CHUNK_BYTES ? FIRST_CHUNK_BYTES : bytes;
+}
+
 static void export_pass(struct group *g, struct group_export *x)
 {
     if (export_busy(x))
@@ -381,7 +392,7 @@ static void export_pass(struct group *g, struct group_export *x)
         export_open(g, x);
     if (x->stream_rows != NULL && x->wanted && !x->answer && !x->over) {
         if (x->wanted_offset == engine_export_offset(x->stream_rows) && !x->last) {
-            engine_export_read(x->stream_rows, g->of->options.limits.snapshot_chunk_bytes);
+            engine_export_read(x->stream_rows, export_chunk_bytes(x));
             return;
         }
         x->st = x->have && x->wanted_offset == x->offset ? 0 : ST_NOTFOUND;

@@ -44,7 +44,7 @@ static uint64_t reader_term(struct raft_reader *reader, uint64_t index)
     return group_log_term(container_of(reader, struct group_log, reader), index);
 }
 
-void group_log_init(struct group_log *log, const struct group_log_owner *owner, uint32_t group)
+void group_log_init(struct group_log *log, struct group_log_owner *owner, uint32_t group)
 {
     *log = (struct group_log){
         .reader = {.entries = reader_entries, .term = reader_term},

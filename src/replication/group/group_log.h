@@ -36,6 +36,7 @@
 #include <stdint.h>
 
 #include "base/buffer.h"
+#include "base/list.h"
 #include "base/work.h"
 #include "log/log_batch.h"
 #include "node/env.h"
@@ -65,6 +66,8 @@ struct group_log;
 struct group_log_owner { /* what the logs of a shard share */
     struct env *env;
     void (*loaded)(struct group_log *log, int st); /* inside a turn, never inside a call */
+    uint64_t window_bytes, window_bytes_max;       /* held by all windows; 0: no limit */
+    struct list_head waiting;                      /* windows that wait for that memory */
 };
 
 struct group_log_entries { /* of index first + i is list[skip + i] */
@@ -79,7 +82,7 @@ struct group_log_window;
 
 struct group_log {
     struct raft_reader reader; /* for the core */
-    const struct group_log_owner *owner;
+    struct group_log_owner *owner;
     uint32_t group;
     bool found;   /* replay has seen a hardstate, and not the end of the replica */
     bool damaged; /* replay has seen what can't be */
@@ -98,7 +101,7 @@ struct group_log {
     struct group_log_window *window;
 };
 
-void group_log_init(struct group_log *log, const struct group_log_owner *owner, uint32_t group);
+void group_log_init(struct group_log *log, struct group_log_owner *owner, uint32_t group);
 void group_log_free(struct group_log *log); /* not while busy */
 bool group_log_busy(const struct group_log *log);
 
@@ -155,6 +158,7 @@ int group_log_entries(struct group_log *log, uint64_t first, uint64_t last, uint
 /* Whoever waited for what was loaded has looked at it: now others. Not while `keep_index` is wanted
  * again, if it is there; 0: none. */
 void group_log_next_window(struct group_log *log, uint64_t keep_index);
+void group_log_windows_go_on(struct group_log_owner *owner); /* call at the end of each turn */
 /* How often in a row what was asked for last could not be read. */
 unsigned group_log_failures(const struct group_log *log);
 /* Gives back the memory of what was not used since the last call. */

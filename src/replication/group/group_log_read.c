@@ -1,4 +1,8 @@
-/* Data of entries, read back by works, a window at a time: see group/group_log.h. */
+/* Data of entries, read back by works, a window at a time: see group/group_log.h.
+ *
+ * The windows of a shard share a limit. While it is reached, a window reads only a little, and is
+ * emptied once its reader has looked. One that begins with a long entry waits for its turn. Windows
+ * that nobody uses stay only below the limit, so that turn comes. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,13 +11,16 @@
 #include "base/status.h"
 #include "group/group_log_private.h"
 
+#define SMALL_WINDOW_BYTES (32u << 10) /* for any number of groups */
+
 /* Entries read back: `count` from index `first` on, their records one behind the other. */
 struct group_log_window {
     struct work work;
     struct group_log *log;
     bool running;
-    bool fresh; /* read, and who asked for it has not looked yet */
-    bool used;  /* since the last upkeep */
+    bool fresh;            /* read, and who asked for it has not looked yet */
+    bool used;             /* since the last upkeep */
+    struct list_node link; /* in owner->waiting */
     int st;
     uint64_t first;
     unsigned count;
@@ -25,6 +32,7 @@ struct group_log_window {
     uint64_t term[GROUP_LOG_WINDOW_ENTRIES];
     size_t at[GROUP_LOG_WINDOW_ENTRIES + 1]; /* of each payload in bytes */
     struct buffer bytes, scratch;
+    uint64_t counted;      /* in owner->window_bytes */
     uint64_t failed_first; /* what could not be read last, and how often in a row */
     unsigned failures;
 };
@@ -71,10 +79,28 @@ static bool window_stands(const struct group_log *log, const struct group_log_wi
 }
 
 /* What one large entry took is given back soon. */
-static void buffer_shrink(struct buffer *buffer)
+static void buffer_shrink(struct buffer *buffer, uint64_t usual_bytes)
 {
-    if (buffer->cap > 2 * GROUP_LOG_WINDOW_BYTES)
+    if (buffer->cap > 2 * usual_bytes)
         buffer_free(buffer);
+}
+
+static void window_count(struct group_log *log, uint64_t bytes)
+{
+    log->owner->window_bytes += bytes - log->window->counted;
+    log->window->counted = bytes;
+}
+
+static bool is_full(const struct group_log_owner *owner)
+{
+    return owner->window_bytes_max != 0 && owner->window_bytes >= owner->window_bytes_max;
+}
+
+static void window_empty(struct group_log *log)
+{
+    log->window->count = 0;
+    buffer_free(&log->window->bytes);
+    window_count(log, 0);
 }
 
 static void count_failures(struct group_log_window *w)
@@ -97,7 +123,8 @@ static void window_done(struct work *work)
     struct group_log_window *w = container_of(work, struct group_log_window, work);
     struct group_log *log = w->log;
     w->running = false;
-    buffer_shrink(&w->scratch);
+    buffer_shrink(&w->scratch, SMALL_WINDOW_BYTES);
+    window_count(log, w->bytes.cap);
     if (w->st != 0 && !window_stands(log, w)) {
         w->count = 0; /* read where nothing of it is any more; who still asks reads again */
         w->st = 0;
@@ -110,28 +137,39 @@ static void window_done(struct work *work)
 static void window_start(struct group_log *log, const struct window_ask *ask)
 {
     struct group_log_window *w = log->window;
-    uint64_t bytes_max =
-        ask->bytes_max < GROUP_LOG_WINDOW_BYTES ? ask->bytes_max : GROUP_LOG_WINDOW_BYTES;
+    list_remove(&w->link);
+    window_count(log, 0);
+    uint64_t most = is_full(log->owner) ? SMALL_WINDOW_BYTES : GROUP_LOG_WINDOW_BYTES;
+    uint64_t bytes_max = ask->bytes_max < most ? ask->bytes_max : most;
     uint64_t last = ask->last < group_log_last(log) ? ask->last : group_log_last(log);
     w->work = (struct work){.run = window_run, .done = window_done, .klass = WORK_READ};
-    w->log = log;
     w->st = 0;
     w->first = ask->first;
     w->count = 0;
     buffer_clear(&w->bytes);
-    buffer_shrink(&w->bytes);
+    buffer_shrink(&w->bytes, most);
     uint64_t bytes = 0;
     for (uint64_t i = ask->first; i <= last && w->count < GROUP_LOG_WINDOW_ENTRIES; i++) {
         const struct group_log_entry *e = group_log_entry(log, i);
-        bytes += e->bytes;
-        if (e->lsn == 0 || (w->count > 0 && bytes > bytes_max))
+        if (e->lsn == 0 || (w->count > 0 && bytes + e->bytes > bytes_max))
             break;
+        bytes += e->bytes;
         w->lsn[w->count] = e->lsn;
         w->term[w->count++] = e->term;
     }
+    window_count(log, bytes);
     w->running = true; /* with nothing to read too, when it is not written yet: loaded() follows */
     w->used = true;
     log->owner->env->ops->work(log->owner->env, &w->work);
+}
+
+static bool window_has_turn(const struct group_log *log, uint64_t first)
+{
+    struct group_log_owner *owner = log->owner;
+    if (owner->window_bytes_max == 0 || group_log_entry(log, first)->bytes <= SMALL_WINDOW_BYTES)
+        return true;
+    const struct list_node *next = list_first(&owner->waiting);
+    return !is_full(owner) && (next == NULL || next == &log->window->link);
 }
 
 /* Starts with the question that has waited longest. */
@@ -140,9 +178,23 @@ static void window_next(struct group_log *log)
     struct group_log_window *w = log->window;
     while (w != NULL && !w->running && !w->fresh && w->asks_count > 0) {
         struct window_ask ask = w->asks[0];
+        if (group_log_holds(log, ask.first) && !window_has_turn(log, ask.first)) {
+            window_empty(log);
+            if (!list_linked(&w->link))
+                list_push_back(&log->owner->waiting, &w->link);
+            return;
+        }
         memmove(w->asks, w->asks + 1, --w->asks_count * sizeof(*w->asks));
         if (group_log_holds(log, ask.first))
             window_start(log, &ask); /* else it is gone by now */
+    }
+}
+
+void group_log_windows_go_on(struct group_log_owner *owner)
+{
+    for (struct list_node *node; !is_full(owner) && (node = list_first(&owner->waiting)) != NULL;) {
+        window_next(list_entry(node, struct group_log_window, link)->log);
+        list_remove(node); /* also if its entries are gone */
     }
 }
 
@@ -159,8 +211,11 @@ static void ask_drop(struct group_log_window *w, uint64_t first) /* it is answer
 static void window_ask(struct group_log *log, uint64_t first, uint64_t last, uint64_t bytes_max)
 {
     struct group_log_window *w = log->window;
-    if (w == NULL)
+    if (w == NULL) {
         w = log->window = mem_zalloc(sizeof(*w));
+        w->log = log;
+        list_node_init(&w->link);
+    }
     unsigned i = 0;
     while (i < w->asks_count && w->asks[i].first != first)
         i++;
@@ -212,6 +267,8 @@ void group_log_next_window(struct group_log *log, uint64_t keep_index)
     if (group_log_holds(log, keep_index) && window_has(log, w, keep_index))
         return;
     w->fresh = false;
+    if (is_full(log->owner))
+        window_empty(log);
     window_next(log);
 }
 
@@ -230,7 +287,8 @@ void group_log_window_free(struct group_log *log)
 {
     if (log->window == NULL)
         return;
-    buffer_free(&log->window->bytes);
+    list_remove(&log->window->link);
+    window_empty(log);
     buffer_free(&log->window->scratch);
     free(log->window);
     log->window = NULL;

@@ -235,13 +235,14 @@ struct groups {
     uint64_t rewrite_lsn; /* all logs are written forward up to there, one at a time; 0: not */
     uint32_t rewrite_group, rewrite_next; /* the one under way; where to go on */
     bool stepping, in_turn, sync_wanted;
-    bool pressed;             /* some group is */
-    bool flush_wanted;        /* rows that a log begins behind are to be flushed */
-    uint64_t flush_us;        /* not again before */
-    struct list_head holds;   /* struct group_hold, not yet still */
-    struct list_head paced;   /* struct group_export that waits to open, or for node->moves */
-    struct list_head exports; /* struct group_export that is open */
-    unsigned repairs;         /* copies that damaged replicas have asked for */
+    bool pressed;              /* some group is */
+    bool flush_wanted;         /* rows that a log begins behind are to be flushed */
+    uint64_t flush_us;         /* not again before */
+    struct list_head holds;    /* struct group_hold, not yet still */
+    struct list_head paced;    /* struct group_export that waits to open, or for node->moves */
+    struct list_head exports;  /* struct group_export that is open */
+    struct list_head installs; /* struct group_install, in the order of their first chunks */
+    unsigned repairs;          /* copies that damaged replicas have asked for */
     /* Comparisons of rows (group/group_scrub.h): replicas that take part; those whose rows are to
      * be frozen at this turn's end; the partition whose comparison is led here, else the last one.
      */

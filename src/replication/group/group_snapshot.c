@@ -3,6 +3,10 @@
  * The leader sends them (group_export.c). The follower installs them as a whole
  * (store/engine_install.h), and then begins an empty log behind them.
  *
+ * Each installation holds buffers until it is finished, and a shard finishes one at a time. So it
+ * takes only as many streams as SHARE_INSTALLS has room for. The others wait in the order of their
+ * arrival: their first chunk is dropped, and their leader repeats it.
+ *
  * With the rows is stored what the log needs to begin there, for the case that the process dies
  * before the log says so:  u8 format 1 | u64 index | u64 term | configuration */
 #include <stdlib.h>
@@ -14,18 +18,23 @@
 #include "base/status.h"
 #include "group/group_repair.h"
 #include "node/node.h"
+#include "node/shares.h"
 
 #define META_FORMAT     1
 #define META_HEAD_BYTES (1 + 8 + 8)
 #define PAUSE_TIMES     4 /* the duration of a copy that has failed */
 #define PAUSE_US_MAX    120000000
+#define INSTALL_BYTES   (1536u << 10) /* about: a chunk, and the tier's buffer for a file */
+#define QUIET_US        10000000      /* without a chunk; then a stream holds up no other */
 
 struct group_install {
     struct group *group;
     struct engine_install *rows;
     uint64_t from, stream, index, index_term;
     struct raft_config config;
-    uint64_t began_us;
+    struct list_node link; /* in groups.installs */
+    uint64_t began_us, heard_us;
+    bool fed;
     uint64_t offset, feeding; /* taken so far; bytes of the chunk being fed */
     bool last, finishing;
     bool answer, over; /* tell the core; over: then forget it */
@@ -150,12 +159,33 @@ static struct group_install *install_create(struct group *g, uint64_t from,
         .ctx = x,
     };
     x->rows = engine_install_create(g->shard->engine, &options);
+    list_node_init(&x->link);
+    list_push_back(&g->of->installs, &x->link);
     return x;
+}
+
+/* The cluster log never waits, since failovers need it. */
+static bool install_has_turn(const struct group *g, const struct group_install *x)
+{
+    const struct node *node = g->shard->node;
+    if (x->fed || g->partition == node->partitions)
+        return true;
+    uint64_t ahead = 0;
+    bool earlier = true;
+    list_foreach (link, &g->of->installs) {
+        const struct group_install *other = list_entry(link, struct group_install, link);
+        earlier &= other != x;
+        if (earlier || other->fed)
+            ahead +=
+                engine_install_busy(other->rows) || g->shard->now_us < other->heard_us + QUIET_US;
+    }
+    return ahead == 0 || ahead < shares_limit(node, SHARE_INSTALLS) / INSTALL_BYTES;
 }
 
 static void install_free(struct group *g)
 {
     struct group_install *x = g->rare->install;
+    list_remove(&x->link);
     engine_install_free(x->rows);
     free(x);
     g->rare->install = NULL;
@@ -176,6 +206,7 @@ void group_snapshot_store(struct group *g, uint64_t from, const struct raft_snap
     if (x == NULL)
         x = g->rare->install = install_create(g, from, chunk);
     x->from = from;
+    x->heard_us = g->shard->now_us;
     if (engine_install_busy(x->rows))
         return; /* a chunk sent twice: the first one is answered */
     /* A repair would write the same generation. */
@@ -183,10 +214,11 @@ void group_snapshot_store(struct group *g, uint64_t from, const struct raft_snap
         tell(x, SNAPSHOT_WANTED, true);
         return;
     }
-    if (chunk->offset != x->offset || x->over) {
+    if (chunk->offset != x->offset || x->over || !install_has_turn(g, x)) {
         tell(x, SNAPSHOT_WANTED, false);
         return;
     }
+    x->fed = true;
     x->feeding = chunk->data.len;
     x->last = chunk->done;
     group_rows_feed(g, x->rows, chunk->offset, chunk->data);

@@ -12,6 +12,7 @@
 #include "group/group_private.h"
 #include "node/busy.h"
 #include "node/node.h"
+#include "node/shares.h"
 #include "node/timing.h"
 #include "store/tier_damage.h"
 
@@ -57,6 +58,7 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
     gs->clock = wall_judge_resume(kept, s->now_us);
     gs->written.written = groups_written;
     gs->log_owner = (struct group_log_owner){.env = s->env, .loaded = group_log_loaded};
+    list_init(&gs->log_owner.waiting);
     gs->timer.fire = on_timer;
     gs->peers = map64_create(s->node->hash_seed);
     gs->gone = map64_create(s->node->hash_seed);
@@ -68,6 +70,7 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
     list_init(&gs->peers_full);
     list_init(&gs->paced);
     list_init(&gs->exports);
+    list_init(&gs->installs);
     list_init(&gs->holds);
     list_init(&gs->scrub_marked);
     quorums_create(gs);
@@ -404,6 +407,7 @@ static void upkeep(struct groups *gs)
         return;
     groups_peer_forget(gs);
     groups_catchup_look(gs);
+    gs->log_owner.window_bytes_max = shares_limit(gs->shard->node, SHARE_LOG_WINDOWS);
     gs->upkeep_us = timing_next_us(gs->shard->now_us, UPKEEP_US);
     for (unsigned i = 0; i < gs->count; i++)
         if (groups_room(gs, 0))
@@ -542,6 +546,7 @@ void groups_turn(struct groups *gs)
     gs->in_turn = false;
     groups_backlog_turn_end(gs);
     bool room = groups_room(gs, 0);
+    group_log_windows_go_on(&gs->log_owner);
     arm(gs, !list_empty(&gs->busy) || quorums_busy(gs) || !list_empty(&gs->finished) ||
                 s->late_us != 0 || (room && groups_rewrite_idle(gs)));
 }

@@ -5,9 +5,11 @@
 #include "base/status.h"
 #include "group/quorum_private.h"
 #include "node/config.h"
+#include "node/shares.h"
 #include "replica/siblings.h"
 
-#define LINK_PART 32 /* of the machine */
+#define LINK_PART      32 /* of the machine */
+#define PAGE_BYTES_MIN (16u << 10)
 
 /* A pending read of a row from disk. */
 struct fetch {
@@ -125,6 +127,14 @@ static bool on_room(void *ctx, uint64_t bytes)
 {
     struct quorum *q = ctx;
     return groups_room(q->of, bytes) && shard_pressure_status(quorum_shard(q)) == 0;
+}
+
+static uint32_t on_page_bytes(void *ctx)
+{
+    const struct node *node = quorum_shard(ctx)->node;
+    uint64_t bytes = shares_limit(node, SHARE_QUORUM_PAGES) / node->partitions;
+    bytes = bytes > PAGE_BYTES_MIN ? bytes : PAGE_BYTES_MIN;
+    return bytes < REPLICA_PAGE_BYTES ? (uint32_t)bytes : REPLICA_PAGE_BYTES;
 }
 
 static void count_siblings(struct shard *s, struct slice packed)
@@ -372,6 +382,7 @@ const struct replica_ops quorum_ops = {
     .flushed = on_flushed,
     .outlived = on_outlived,
     .room = on_room,
+    .page_bytes = on_page_bytes,
     .fetch = on_fetch,
     .fetch_cancel = on_fetch_cancel,
     .later = quorum_later,

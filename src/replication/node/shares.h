@@ -29,8 +29,12 @@ enum share {
     SHARE_ETCD_REQUESTS,
     SHARE_SIEVES,
     SHARE_READ_TIMES, /* of all keyspaces that evict */
-    SHARE_KEPT,       /* see shares_keep() */
-    SHARE_KEYS_REPLY, /* this and the next ones: of one command */
+    SHARE_INSTALLS,   /* snapshots that replicas receive at a time */
+    SHARE_UNAPPLIED,  /* entries that wait at followers */
+    SHARE_LOG_WINDOWS,
+    SHARE_QUORUM_PAGES, /* one of each partition */
+    SHARE_KEPT,         /* see shares_keep() */
+    SHARE_KEYS_REPLY,   /* this and the next ones: of one command */
     SHARE_KEY_LISTS,
     SHARE_LCS_TABLE, /* a lane may log its EXEC as commands, which all replicas then run */
     SHARE_SORTED,    /* a sort needs twice this memory */

@@ -363,6 +363,37 @@ static void test_spill_makes_room(void **state)
     cluster_free(c);
 }
 
+/* Shed entries leave memory, but the follower takes no more than it would without that. */
+static void test_shed_makes_no_room(void **state)
+{
+    struct cluster *c = cluster_new(3);
+    const struct raft_event shed = {.type = RAFT_SHED};
+    struct raft *follower = c->nodes[3].r;
+    const uint64_t bytes = c->limits.append_bytes_max / 2;
+    const uint64_t fit = 2 * c->limits.uncommitted_bytes_max / bytes;
+    elect(c, 1);
+    for (unsigned i = 0; i < 2 * fit; i++) {
+        propose_long(c, bytes);
+        long_appends(c, false);
+        step(c, 3, shed);
+        assert_int_equal(raft_held_bytes(follower), 0);
+    }
+    assert_in_range(status(c, 3).last_index - status(c, 3).applied, 2, fit + 2);
+    for (unsigned i = 0; i < 4 * fit && status(c, 3).applied < status(c, 1).last_index; i++) {
+        apply(c, 3);
+        long_appends(c, false);
+        step(c, 3, shed);
+    }
+    assert_int_equal(status(c, 3).applied, status(c, 1).last_index);
+    assert_true(raft_has_room(follower, c->limits.uncommitted_bytes_max - 1));
+
+    propose_long(c, 2 * c->limits.append_bytes_max);
+    long_appends(c, false);
+    step(c, 3, shed);
+    assert_true(raft_held_bytes(follower) > 2 * c->limits.append_bytes_max);
+    cluster_free(c);
+}
+
 /* Only a follower can abstain. It then stands neither at a timeout nor when it is asked to. */
 static void test_abstain(void **state)
 {
@@ -758,6 +789,7 @@ int main(void)
         cmocka_unit_test(test_probe_without_long_entry),
         cmocka_unit_test(test_long_entry_awaits_room),
         cmocka_unit_test(test_spill_makes_room),
+        cmocka_unit_test(test_shed_makes_no_room),
         cmocka_unit_test(test_abstain),
         cmocka_unit_test(test_conflict),
         cmocka_unit_test(test_figure_8),

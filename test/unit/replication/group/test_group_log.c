@@ -459,6 +459,68 @@ static void test_windows_in_turn(void **state)
     free(r.points);
 }
 
+/* Returns how many entries from `first` on one read brings. */
+static uint64_t window_entries(struct rig *r, uint64_t first)
+{
+    uint64_t next = first;
+    struct raft_entry got[GROUP_LOG_WINDOW_ENTRIES];
+    unsigned count = 0;
+    read_on(r, &next, first);
+    finish_work(r);
+    assert_int_equal(group_log_entries(&r->glog, first, r->model.last, UINT64_MAX, got,
+                                       GROUP_LOG_WINDOW_ENTRIES, &count),
+                     0);
+    return count;
+}
+
+static void test_windows_share_memory(void **state)
+{
+    static const uint8_t data[40000];
+    const size_t short_bytes = 4096;
+    const uint64_t others_bytes = 1u << 20;
+    struct rig r = {.env = {.ops = &ops}, .disk = sim_disk_new()};
+    r.points = mem_alloc(POINTS_MAX * sizeof(*r.points));
+    open_log(&r, true);
+    r.model.state = r.glog.state = (struct group_log_state){.term = 1, .replica = 9, .birth = 4};
+    group_log_write_state(&r.glog, &r.batch, true);
+    while (r.model.last < 49) {
+        size_t len = r.model.last == 0 ? sizeof(data) : short_bytes;
+        const struct raft_entry entry = {.index = ++r.model.last,
+                                         .term = 1,
+                                         .type = RAFT_COMMAND,
+                                         .data = slice_make(data, len)};
+        group_log_append(&r.glog, &r.batch, &entry);
+        write_batch(&r, false);
+    }
+    list_init(&r.owner.waiting);
+    r.owner.window_bytes = others_bytes;
+    r.owner.window_bytes_max = others_bytes + 1;
+    assert_int_equal(window_entries(&r, 18), 32);
+    assert_true(r.owner.window_bytes >= others_bytes + 32 * short_bytes);
+
+    r.owner.window_bytes_max = others_bytes;
+    assert_int_equal(window_entries(&r, 2), 8);
+    assert_true(r.owner.window_bytes <= others_bytes + 16 * short_bytes);
+    group_log_next_window(&r.glog, 0);
+    assert_int_equal(r.owner.window_bytes, others_bytes);
+
+    uint64_t next = 1; /* the long entry waits until the others hold less */
+    read_on(&r, &next, 1);
+    group_log_windows_go_on(&r.owner);
+    assert_null(r.work);
+    r.owner.window_bytes_max++;
+    group_log_windows_go_on(&r.owner);
+    finish_work(&r);
+    read_on(&r, &next, 1);
+    assert_int_equal(next, 2);
+    group_log_free(&r.glog);
+    assert_int_equal(r.owner.window_bytes, others_bytes);
+    log_free(r.log);
+    log_batch_free(&r.batch);
+    sim_disk_free(r.disk);
+    free(r.points);
+}
+
 /* Copies written forward in several goes stand in any order: 6 and 7 were copied, then 4, 5 and 8,
  * then 6 and 7 again, and what precedes 4 is gone. */
 static void test_copies_in_any_order(void **state)
@@ -548,6 +610,7 @@ int main(void)
         cmocka_unit_test(test_planted),
         cmocka_unit_test(test_refuses_what_cannot_be),
         cmocka_unit_test(test_windows_in_turn),
+        cmocka_unit_test(test_windows_share_memory),
         cmocka_unit_test(test_copies_in_any_order),
         cmocka_unit_test(test_missing_tail),
         cmocka_unit_test(test_void_tail),
