@@ -587,6 +587,8 @@ void dispatch_held(struct session *s)
         dispatch_hold_end(s);
     if (s->wait == WAIT_NONE)
         s->ops->wake(s->host);
+    else if (unlikely(s->budget.active)) /* as after session_run(), which may not come for long */
+        session_budget_step(s, SESSION_BLOCKED);
 }
 
 /* --- the loop --- */

@@ -1,5 +1,6 @@
 /* Blocking commands and the order of pushes on a standalone node, with the shards' turns in a
  * chosen order. */
+#include "command/session_state.h"
 #include "handlers/fake_fixture.h"
 
 #define SHARDS 3
@@ -156,6 +157,22 @@ static void test_waiting_is_neither_slow_nor_idle(void **state)
         assert_null(node->shards[i].shard->watchers); /* no overhead remains for writes */
 }
 
+/* The try runs when the other shards are held, outside session_run(). */
+static void test_blocked_client_ends_its_overdraft(void **state)
+{
+    struct large *large = &node->node->large;
+    struct session_budget *budget = &client->session->budget;
+    assert_true(large_slot_take(&large->overdraft, 1, 1));
+    budget->active = budget->granted = budget->overdraws = budget->beyond = true;
+    session_budget_reserve(client->session, 1u << 20);
+    begin("BLPOP %0 %2 0\r\n");
+    assert_int_equal(client->session->wait, WAIT_HOLD);
+    fake_settle(client);
+    assert_int_equal(client->session->wait, WAIT_KEYS);
+    assert_false(large->overdraft.taken);
+    assert_int_equal(large->budget.sum_bytes, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -167,6 +184,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_timeout_during_pause, start, stop),
         cmocka_unit_test_setup_teardown(test_cold_key_is_fetched, start, stop),
         cmocka_unit_test_setup_teardown(test_waiting_is_neither_slow_nor_idle, start, stop),
+        cmocka_unit_test_setup_teardown(test_blocked_client_ends_its_overdraft, start, stop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
