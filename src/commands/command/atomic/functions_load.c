@@ -57,7 +57,7 @@ static int compile(struct loading *l, struct script_run *run)
 
 static bool load(struct loading *l, struct slice code)
 {
-    char sha1[SCRIPT_SHA1_BYTES];
+    char sha1[SCRIPT_SHA1_BYTES] = {0};
     struct library library = {.sha1 = slice_make(sha1, sizeof(sha1)), .code = code};
     struct script_run run = {
         .sha1 = sha1, .text = code, .registered = on_registered, .context = &l->run};
