@@ -16,8 +16,8 @@
 #define WRITTEN_PER_S (UINT64_C(1000) * TWINS_CLIENTS * VALUE_BYTES / 2 / THINK_MS) /* at most */
 #define NARROW_PER_S  (WRITTEN_PER_S * 2 / 5)
 #define WIDER_PER_S   (WRITTEN_PER_S * 8 / 5)
-#define DISK_BYTES    (UINT64_C(1) << 20) /* left before -DISKFULL */
-#define MEMORY_BYTES  (UINT64_C(16) << 10)
+#define DISK_BYTES    (UINT64_C(1) << 20)  /* left before -DISKFULL */
+#define MEMORY_BYTES  (UINT64_C(48) << 10) /* its allowance must cover the writes of two bursts */
 #define BURST_TICKS   8
 #define EXCESS_TICKS  15 /* a leader checks its limits twice a second */
 #define COPIES_MAX    2
