@@ -47,7 +47,8 @@ struct run {
     struct copies copies[NODES_MAX + 1][PLACES];
     unsigned copies_max;
     unsigned power_cuts;
-    uint64_t calm_ms; /* when the last fault ended; 0: faults go on */
+    uint64_t calm_ms;     /* when the last fault ended; 0: faults go on */
+    uint64_t at_limit_ms; /* when writers last had to wait for a copy */
     uint64_t level_ms, level_acked;
     char why[160];
 };

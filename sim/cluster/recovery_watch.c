@@ -1,6 +1,8 @@
 /* The checks of the workload `recovery` that run while clients write. They use only what a
  * replica shows of itself, its generation, the tier's marks, and the size of the kept log. */
 #include "base/status.h"
+#include "group/group_pins.h"
+#include "group/group_repair.h"
 #include "sim/cluster/recovery_private.h"
 #include "sim/world/tier.h"
 #include "store/tier_damage.h"
@@ -80,6 +82,34 @@ static void check_whole_copy(struct run *r, unsigned place)
         recovery_fail(r, "dropped", LACKS(r, "all owners of partition %u are damaged", place));
 }
 
+/* A damaged replica takes the entries of earlier terms beyond its limit (group/group_repair.h). */
+static uint64_t earlier_terms_weight(struct run *r, unsigned node)
+{
+    uint64_t weight = 0;
+    for (unsigned place = 0; place < PLACES; place++) {
+        struct group_status status;
+        const struct group *g = recovery_replica(r, node, place, &status);
+        if (g == NULL || !group_repairing(g) || g->applied < g->log.state.base_index)
+            continue;
+        uint64_t last = group_log_last(&g->log);
+        while (last > g->applied && group_log_term(&g->log, last) == status.raft.term)
+            last--;
+        weight += group_pins_weight_after(g, g->applied) - group_pins_weight_after(g, last);
+    }
+    return weight;
+}
+
+static void check_kept(struct run *r, unsigned node)
+{
+    const struct cluster_host *h = cluster_sim_life(&r->sim, node);
+    uint64_t slack = r->sim.log_bytes_max / 8 + r->power_cuts * WINDOW_BYTES;
+    if (h != NULL && h->node->log_kept > r->sim.log_bytes_max / 2 + HOME_BYTES + slack &&
+        h->node->log_kept > earlier_terms_weight(r, node) + slack)
+        recovery_fail(
+            r, "kept",
+            LACKS(r, "node %u keeps %" PRIu64 " bytes of log for others", node, h->node->log_kept));
+}
+
 void recovery_tick(struct world_event *event)
 {
     struct run *r = container_of(event, struct run, tick);
@@ -100,14 +130,8 @@ void recovery_tick(struct world_event *event)
         if (r->moves)
             check_whole_copy(r, place);
     }
-    uint64_t kept_max = r->sim.log_bytes_max / 8 * 5 + HOME_BYTES + r->power_cuts * WINDOW_BYTES;
-    for (unsigned node = 1; node <= r->scene->nodes; node++) {
-        const struct cluster_host *h = cluster_sim_life(&r->sim, node);
-        if (h != NULL && h->node->log_kept > kept_max)
-            recovery_fail(r, "kept",
-                          LACKS(r, "node %u keeps %" PRIu64 " bytes of log for others", node,
-                                h->node->log_kept));
-    }
+    for (unsigned node = 1; node <= r->scene->nodes; node++)
+        check_kept(r, node);
     r->ticks++;
     world_after(r->sim.world, event, TICK_MS * UINT64_C(1000));
 }
@@ -147,10 +171,27 @@ bool recovery_kept_pace(const struct run *r, uint64_t since_ms, uint64_t acked)
            (now_ms(r) - since_ms) * r->per_s * 2 / 3;
 }
 
+/* Each power cut restarts the copies, so the log that waits for them can reach its limit. Writers
+ * then wait if the majority needs such a replica (group/group_repair.h). */
+static bool majority_is_at_limit(struct run *r)
+{
+    unsigned full = 0;
+    for (unsigned node = 1; node <= r->scene->nodes; node++) {
+        struct group_status status;
+        const struct group *g = recovery_replica(r, node, r->home, &status);
+        full += g != NULL && group_repair_pauses(g) &&
+                g->shard->node->log_kept >= r->sim.log_bytes_max / 2;
+    }
+    return r->power_cuts > 0 && 2 * full >= r->scene->replicas;
+}
+
 const char *recovery_not_level(struct run *r)
 {
     uint64_t served_ms = recovery_writers_served_us(r->writers) / 1000;
-    if (r->per_s > 0 && now_ms(r) > (served_ms > r->calm_ms ? served_ms : r->calm_ms) + UNSERVED_MS)
+    if (majority_is_at_limit(r))
+        r->at_limit_ms = now_ms(r);
+    if (r->per_s > 0 && now_ms(r) > served_ms + UNSERVED_MS &&
+        now_ms(r) > r->calm_ms + UNSERVED_MS && now_ms(r) > r->at_limit_ms + UNSERVED_MS)
         recovery_fail(r, "writes", "a writer is not served for ten seconds");
     const char *why = behind(r);
     if (why == NULL && now_ms(r) < r->level_ms + LEVEL_MS)

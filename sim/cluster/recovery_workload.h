@@ -8,7 +8,8 @@
  *   level    after the last fault, replicas stay damaged, or don't stay within five seconds of the
  *            commit index while the writers have their pace
  *   copies   a replica needs more than two copies for that; or any, after a short restart
- *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end
+ *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end;
+ *            after power cuts it may wait while the majority needs a replica at its limit
  *   slowed   a follower that makes no progress slows the writers
  *   kept     a node keeps well over half of log-bytes-max plus the home, for followers and repairs
  *   dropped  a move leaves a partition only damaged owners

@@ -17,7 +17,8 @@
  *
  * A replica that applies nothing goes on acknowledging. Its committed entries leave memory, and are
  * read back later. They have the limits of a follower's entries (group/group_pins.h). Beyond those
- * it takes no more, so writers wait for the copy if the majority needs this replica. */
+ * it takes no more, so writers wait for the copy if the majority needs this replica. It always
+ * takes the entries of earlier terms, since a new leader may commit nothing until it has them. */
 #pragma once
 
 #include "group/group_heal.h"
