@@ -66,7 +66,7 @@ struct group_log;
 struct group_log_owner { /* what the logs of a shard share */
     struct env *env;
     void (*loaded)(struct group_log *log, int st); /* inside a turn, never inside a call */
-    uint64_t window_bytes, window_bytes_max;       /* held by all windows; 0: no limit */
+    uint64_t window_bytes, window_bytes_max;       /* held by large windows; 0: no limit */
     struct list_head waiting;                      /* windows that wait for that memory */
 };
 

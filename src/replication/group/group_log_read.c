@@ -1,8 +1,8 @@
 /* Data of entries, read back by works, a window at a time: see group/group_log.h.
  *
- * The windows of a shard share a limit. While it is reached, a window reads only a little, and is
- * emptied once its reader has looked. One that begins with a long entry waits for its turn. Windows
- * that nobody uses stay only below the limit, so that turn comes. */
+ * The large windows of a shard share a limit. While it is reached, a window reads only a little,
+ * and is emptied once its reader has looked. One that begins with a long entry waits for its turn.
+ * No other window becomes large meanwhile, and small ones are not counted, so that turn comes. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -87,6 +87,7 @@ static void buffer_shrink(struct buffer *buffer, uint64_t usual_bytes)
 
 static void window_count(struct group_log *log, uint64_t bytes)
 {
+    bytes = bytes > 2 * SMALL_WINDOW_BYTES ? bytes : 0; /* a buffer grows by doubling */
     log->owner->window_bytes += bytes - log->window->counted;
     log->window->counted = bytes;
 }
@@ -94,6 +95,11 @@ static void window_count(struct group_log *log, uint64_t bytes)
 static bool is_full(const struct group_log_owner *owner)
 {
     return owner->window_bytes_max != 0 && owner->window_bytes >= owner->window_bytes_max;
+}
+
+static bool is_scarce(const struct group_log_owner *owner)
+{
+    return is_full(owner) || (owner->window_bytes_max != 0 && !list_empty(&owner->waiting));
 }
 
 static void window_empty(struct group_log *log)
@@ -139,7 +145,7 @@ static void window_start(struct group_log *log, const struct window_ask *ask)
     struct group_log_window *w = log->window;
     list_remove(&w->link);
     window_count(log, 0);
-    uint64_t most = is_full(log->owner) ? SMALL_WINDOW_BYTES : GROUP_LOG_WINDOW_BYTES;
+    uint64_t most = is_scarce(log->owner) ? SMALL_WINDOW_BYTES : GROUP_LOG_WINDOW_BYTES;
     uint64_t bytes_max = ask->bytes_max < most ? ask->bytes_max : most;
     uint64_t last = ask->last < group_log_last(log) ? ask->last : group_log_last(log);
     w->work = (struct work){.run = window_run, .done = window_done, .klass = WORK_READ};

@@ -500,9 +500,16 @@ static void test_windows_share_memory(void **state)
 
     r.owner.window_bytes_max = others_bytes;
     assert_int_equal(window_entries(&r, 2), 8);
-    assert_true(r.owner.window_bytes <= others_bytes + 16 * short_bytes);
+    assert_int_equal(r.owner.window_bytes, others_bytes); /* small windows hold up nobody */
     group_log_next_window(&r.glog, 0);
-    assert_int_equal(r.owner.window_bytes, others_bytes);
+
+    struct list_node other; /* while its long entry waits, what is given back is not taken again */
+    list_node_init(&other);
+    list_push_back(&r.owner.waiting, &other);
+    r.owner.window_bytes_max = 2 * others_bytes;
+    assert_int_equal(window_entries(&r, 18), 8);
+    list_remove(&other);
+    r.owner.window_bytes_max = others_bytes;
 
     uint64_t next = 1; /* the long entry waits until the others hold less */
     read_on(&r, &next, 1);
