@@ -1,11 +1,13 @@
 /* What Raft groups of real shards do while little goes wrong: sessions, reads,
  * clocks, snapshots, and disks that fail or fill up. */
+#include "group/group_backlog.h"
 #include "group/group_barrier.h"
 #include "group/group_pins.h"
 #include "group/group_private.h"
 #include "group/group_repair.h"
 #include "group/groups_messages.h"
 #include "group_rig.h"
+#include "node/shares.h"
 
 static void test_quiet(void **state)
 {
@@ -492,6 +494,24 @@ static int bulk_fails(struct tier *tier, struct tier_bulk **ret_bulk)
     return ST_NOSPACE;
 }
 
+/* The node can't apply. Its followers keep their entries until together they exceed the share. */
+static void check_sheds(unsigned process)
+{
+    struct groups *gs = host_of(&rig, process)->on.groups;
+    struct node *node = gs->shard->node;
+    uint64_t held = gs->backlog_bytes;
+    assert_true(held > 0);
+    node->large.memory_bytes = held;
+    while (shares_limit(node, SHARE_UNAPPLIED) < held)
+        node->large.memory_bytes += held;
+    for (unsigned g = 0; g < GROUPS; g++)
+        group_backlog_shed(group_of(&rig, process, g));
+    assert_int_equal(gs->backlog_bytes, held);
+    node->large.memory_bytes /= 2;
+    rig_run(&rig, 1000000);
+    assert_in_range(gs->backlog_bytes, 0, held / 2);
+}
+
 /* Where nothing can be flushed the table and what waits to be applied are bounded, too. */
 static void test_full_table(void **state)
 {
@@ -520,6 +540,7 @@ static void test_full_table(void **state)
         if (status.raft.role != RAFT_LEADER) /* who leads takes nothing more, and may be level */
             assert_true(status.raft.applied < status.raft.commit);
     }
+    check_sheds(3);
     tier->ops = ops;
     rig.loading = false;
     rig_run(&rig, 60000000);

@@ -223,11 +223,10 @@ static void rows_shed_to(struct raft *r, uint64_t index)
     rows_drop_to(log, index);
 }
 
-void raft_log_shed(struct raft *r)
+void raft_log_shed(struct raft *r, uint64_t bytes_max)
 {
-    /* Reading a long entry back at once would take more memory than keeping it. */
     const struct raft_tail_row *next = raft_log_row(r, r->applied + 1);
-    if (next == NULL || next->len <= r->limits->append_bytes_max)
+    if (next == NULL || next->len <= bytes_max)
         rows_shed_to(r, r->commit);
 }
 

@@ -179,7 +179,7 @@ static int dispatch(struct raft *r, const struct raft_event *event)
         on_applied(r, event->applied);
         return ST_OK;
     case RAFT_SHED:
-        raft_log_shed(r);
+        raft_log_shed(r, event->shed_bytes_max);
         return ST_OK;
     case RAFT_SPILL:
         raft_log_spill(r, event->spill);

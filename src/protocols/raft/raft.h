@@ -130,8 +130,8 @@ enum raft_event_type {
     RAFT_SNAPSHOT_STORED, /* answers RAFT_ACTION_SNAPSHOT_STORE */
     RAFT_LIMITS,          /* the caller changed the times in struct raft_limits */
     RAFT_UNLINKED,        /* the link to the leader's node is down; a hint, which may be repeated */
-    /* Unapplied entries leave memory as with RAFT_SPILL, unless the next one is long. But they
-     * still count against the room for more. */
+    /* Unapplied entries leave memory as with RAFT_SPILL, unless the next one is longer than
+     * shed_bytes_max. But they still count against the room for more. */
     RAFT_SHED,
     /* For a replica that can't apply for a while (group/group_repair.h). */
     RAFT_SPILL,   /* entries up to index leave memory, as far as they are committed and durable */
@@ -169,6 +169,7 @@ struct raft_event {
             uint64_t term; /* no member of it has seen a higher one */
         } rebuild;
         uint64_t applied;
+        uint64_t shed_bytes_max;
         uint64_t spill;
         bool abstain;
         uint64_t compacted; /* <= applied */

@@ -256,7 +256,7 @@ void raft_log_reset(struct raft *r, uint64_t index, uint64_t term, const struct 
 /* The highest index up to `index` whose term is not above `term`; not below base. */
 uint64_t raft_log_find(const struct raft *r, uint64_t index, uint64_t term);
 void raft_log_applied(struct raft *r, uint64_t index); /* it was not before */
-void raft_log_shed(struct raft *r);
+void raft_log_shed(struct raft *r, uint64_t bytes_max);
 void raft_log_spill(struct raft *r, uint64_t index);
 void raft_log_rest(struct raft *r); /* gives the tail back when nothing is going on */
 void raft_on_compacted(struct raft *r, uint64_t index);

@@ -120,6 +120,7 @@ void group_free(struct group *g)
     group_scrub_end(g);
     group_snapshot_end(g);
     group_pins_end(g);
+    group_backlog_end(g);
     heap_remove(&g->of->due, &g->due);
     list_remove(&g->link);
     work_free(g);
@@ -138,6 +139,7 @@ void group_end(struct group *g)
     group_proposals_end(g, ST_CLOSED, ST_UNCERTAIN);
     group_reads_end(g);
     group_pins_end(g);
+    group_backlog_end(g);
     cold_rows_cancel(&g->work->rows, g->shard->engine);
     group_large_end(g);
     group_scrub_end(g);
@@ -190,7 +192,7 @@ void group_pass(struct group *g)
             group_apply_ready(g);
         if (unlikely(g->work->rows.left > 0 || g->pressed))
             group_backlog_waits(g);
-        if (unlikely(g->applied < g->commit))
+        if (unlikely(g->applied < g->commit || g->backlog_bytes != 0))
             group_backlog_shed(g);
         if (likely(!group_barrier_waits(g)))
             group_flush_entry(g);

@@ -45,13 +45,28 @@ void group_backlog_waits(struct group *g)
         of->tell_backlog(g->shard, g->id);
 }
 
+static void count_held(struct group *g, uint64_t bytes)
+{
+    g->of->backlog_bytes += bytes - g->backlog_bytes;
+    g->backlog_bytes = bytes;
+}
+
+void group_backlog_end(struct group *g)
+{
+    count_held(g, 0);
+}
+
 void group_backlog_shed(struct group *g)
 {
-    if (g->leads || g->state != GROUP_RUNNING || group_repairing(g))
+    bool waits =
+        g->applied < g->commit && !g->leads && g->state == GROUP_RUNNING && !group_repairing(g);
+    count_held(g, waits ? raft_held_bytes(g->raft) : 0);
+    uint64_t share = shares_limit(g->shard->node, SHARE_UNAPPLIED);
+    if (g->of->backlog_bytes <= share || g->backlog_bytes <= share / g->of->count)
         return;
-    uint64_t bytes = shares_limit(g->shard->node, SHARE_UNAPPLIED) / g->of->count;
-    if (raft_held_bytes(g->raft) > bytes)
-        group_step(g, &(struct raft_event){.type = RAFT_SHED});
+    /* Reading a longer entry back would take more memory than keeping it. */
+    group_step(g, &(struct raft_event){.type = RAFT_SHED, .shed_bytes_max = share});
+    count_held(g, g->state == GROUP_RUNNING ? raft_held_bytes(g->raft) : 0);
 }
 
 void groups_backlog_turn_end(struct groups *gs)

@@ -8,8 +8,8 @@
  * - The replica may have the whole log long before it has applied it, and as a leader it would
  *   serve nothing until then. So it tells the other owners, and leader balancing waits for it.
  *   If it wins an election, it hands over to a replica without a backlog.
- * - All groups of a shard may have a backlog at once. So each keeps only its part of
- * SHARE_UNAPPLIED in memory, and reads the other entries back from the log. */
+ * - All groups of a shard may have a backlog at once. While together they hold more than
+ *   SHARE_UNAPPLIED, those above their equal part drop their entries, and read them back later. */
 #pragma once
 
 #include "group/group.h"
@@ -22,5 +22,7 @@ bool group_backlog_ask(struct group *g, const struct key *key);
 bool group_has_backlog(const struct group *g);
 /* Call whenever the next entry has to wait for rows, or for room in the table. */
 void group_backlog_waits(struct group *g);
-void group_backlog_shed(struct group *g); /* call when committed entries stay unapplied */
+/* Call when committed entries stay unapplied, and while the group has backlog_bytes. */
+void group_backlog_shed(struct group *g);
+void group_backlog_end(struct group *g);
 void groups_backlog_turn_end(struct groups *gs);

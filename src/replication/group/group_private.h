@@ -158,6 +158,7 @@ struct group {
     struct list_node link; /* in groups.busy: something to do in groups_turn(); in groups.doomed */
 
     uint64_t commit, applied;
+    uint64_t backlog_bytes; /* of unapplied entries in memory: group_backlog_shed() */
     uint64_t applied_term;  /* of the last entry applied in this life; 0: none */
     uint64_t term_after_ms; /* the time of the log when that term began */
     uint64_t applied_stamp; /* of the last command entry applied */
@@ -226,6 +227,7 @@ struct groups {
     const struct group *keeper;         /* only its entry may fetch rows (group_large.h); or NULL */
     uint64_t reads_before;              /* engine_inline_reads() at the end of the last turn */
     uint64_t backlog_reads;             /* of those since, the ones by group_backlog_ask() */
+    uint64_t backlog_bytes;             /* of all groups */
     struct buffer result;
     struct wire_refusals refusals;
     struct groups_counters counters;

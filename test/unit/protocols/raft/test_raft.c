@@ -367,7 +367,8 @@ static void test_spill_makes_room(void **state)
 static void test_shed_makes_no_room(void **state)
 {
     struct cluster *c = cluster_new(3);
-    const struct raft_event shed = {.type = RAFT_SHED};
+    const struct raft_event shed = {.type = RAFT_SHED,
+                                    .shed_bytes_max = c->limits.append_bytes_max};
     struct raft *follower = c->nodes[3].r;
     const uint64_t bytes = c->limits.append_bytes_max / 2;
     const uint64_t fit = 2 * c->limits.uncommitted_bytes_max / bytes;
