@@ -47,8 +47,9 @@ void group_backlog_waits(struct group *g)
 
 static void count_held(struct group *g, uint64_t bytes)
 {
-    g->of->backlog_bytes += bytes - g->backlog_bytes;
-    g->backlog_bytes = bytes;
+    g->of->backlog_bytes -= g->backlog_bytes;
+    g->backlog_bytes = bytes < UINT32_MAX ? (uint32_t)bytes : UINT32_MAX;
+    g->of->backlog_bytes += g->backlog_bytes;
 }
 
 void group_backlog_end(struct group *g)

@@ -153,12 +153,14 @@ struct group {
     bool held;          /* nothing is proposed: group_hold.c */
     bool pinning;       /* the last transfer was begun by group_transfer_pinned() */
     uint32_t rows_used; /* group_take_rows_used() */
+    /* Of unapplied entries in memory: group_backlog_shed(). 32 bits keep an idle replica below
+     * 1 KiB. */
+    uint32_t backlog_bytes;
     struct group_log log;
     struct heap_node due;  /* in groups.due, by raft_due_us() */
     struct list_node link; /* in groups.busy: something to do in groups_turn(); in groups.doomed */
 
     uint64_t commit, applied;
-    uint64_t backlog_bytes; /* of unapplied entries in memory: group_backlog_shed() */
     uint64_t applied_term;  /* of the last entry applied in this life; 0: none */
     uint64_t term_after_ms; /* the time of the log when that term began */
     uint64_t applied_stamp; /* of the last command entry applied */
