@@ -11,7 +11,8 @@
  *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end;
  *            after power cuts it may wait while the majority needs a replica at its limit
  *   slowed   a follower that makes no progress slows the writers
- *   kept     a node keeps well over half of log-bytes-max plus the home, for followers and repairs
+ *   kept     a node keeps well over half of log-bytes-max plus the home, for followers and repairs;
+ *            a damaged replica may keep more if those entries are of earlier terms
  *   dropped  a move leaves a partition only damaged owners
  *   lost     an acknowledged write is missing in the end
  *   differ   replicas have different rows in the end

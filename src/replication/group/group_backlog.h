@@ -9,7 +9,8 @@
  *   serve nothing until then. So it tells the other owners, and leader balancing waits for it.
  *   If it wins an election, it hands over to a replica without a backlog.
  * - All groups of a shard may have a backlog at once. While together they hold more than
- *   SHARE_UNAPPLIED, those above their equal part drop their entries, and read them back later. */
+ *   SHARE_UNAPPLIED, those above their equal part drop their entries, and read them back later.
+ *   A group whose next entry alone exceeds the share drops nothing. */
 #pragma once
 
 #include "group/group.h"
