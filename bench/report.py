@@ -400,7 +400,8 @@ def cache(part: Result) -> Blocks:
     rows = [[str(row["exponent"]), *(f"{row[name]['hits']:.1%}" for name in names), *(f"{row[name]['keys']:,.0f}" for name in names)]
             for row in part["rows"]]
     return [text(f"""A client reads {part['keys']:,} keys by a Zipf distribution, and writes each one that it misses. `MAXSIZE` has room
-                 for a tenth of them. Redis gets the `maxmemory` for as many keys as Torc held on average. Both use `allkeys-lru`."""),
+                 for a tenth of them, but steady writes keep a cache [above its limit](keyspaces.md#eviction). So Redis gets the
+                 `maxmemory` for as many keys as Torc held on average. Both use `allkeys-lru`."""),
             table(["Exponent", *(f"Hits, {name}" for name in names), *(f"Keys, {name}" for name in names)], rows),
             text(f"""Below, each request is a `SET` of a new key with 100 bytes, at depth 16. The full keyspace holds {part['keys']:,} keys,
                  so each write causes an eviction."""),
