@@ -76,7 +76,7 @@ static int by_hand(struct rig *r, unsigned node, struct hand *h, bool reads)
     return st != 0 ? st : h->ended ? h->st : ST_TIMEOUT;
 }
 
-/* Nothing is written, and yet a row is gone when its time is over; once is enough for all. */
+/* A row expires without any write. Only the first read of it has to wait for that. */
 static void test_idle_expiry(void **state)
 {
     struct hand hand;
@@ -93,7 +93,7 @@ static void test_idle_expiry(void **state)
     assert_int_equal(hand.looks, 2);
     assert_int_equal(by_hand(&rig, leader, &hand, true), ST_NOTFOUND);
     assert_int_equal(hand.looks, 1);
-    for (unsigned i = 1; i <= 3; i++) /* and it stays so, whoever leads */
+    for (unsigned i = 1; i <= 3; i++) /* the row stays expired under each leader */
         group_transfer(group_of(&rig, leader_of(&rig, 0), 0), i * 100), rig_run(&rig, 700000);
     assert_int_equal(by_hand(&rig, leader_of(&rig, 0), &hand, true), ST_NOTFOUND);
     rig_end(&rig);
@@ -106,7 +106,7 @@ static void clock_follow(unsigned node, unsigned other, int64_t ahead_ms)
                    (apart_ms + ahead_ms) * 1000);
 }
 
-/* A wall clock that is set an hour ahead moves nobody's time: its node leads no more. */
+/* A leader whose wall clock jumps an hour ahead hands over, and no group's time jumps. */
 static void test_clock_ahead(void **state)
 {
     rig_start(&rig, 12, 3);
@@ -133,7 +133,7 @@ static void test_clock_ahead(void **state)
     rig_end(&rig);
 }
 
-/* ... and it stays so when one of those goes away by whom that was seen. */
+/* The node with the wrong clock still hands over after one of the other two has died. */
 static void test_clock_ahead_witness_gone(void **state)
 {
     rig_start(&rig, 13, 3);
@@ -160,7 +160,7 @@ static void test_clock_ahead_witness_gone(void **state)
     rig_end(&rig);
 }
 
-/* ... and who has no replica any more, though its clock is the best, is no heir. */
+/* It does not hand over to a node without a replica, even if that node's clock is the best. */
 static void test_clock_ahead_lost_heir(void **state)
 {
     rig_start(&rig, 12, 3);

@@ -95,11 +95,9 @@ static void test_slow_snapshot(void **state)
     rig_end(&rig);
 }
 
-/* Returns the most snapshots that a returning node with that memory has received at a time. */
-static unsigned snapshots_at_a_time(uint64_t memory_bytes)
+/* Starts three nodes, and keeps the third down until it needs snapshots. */
+static void leave_node_behind(void)
 {
-    struct groups_counters c = {0};
-    unsigned most = 0;
     rig_start(&rig, 14, 3);
     rig.often_flush = true;
     rig.keep_bytes = 500;
@@ -108,6 +106,14 @@ static unsigned snapshots_at_a_time(uint64_t memory_bytes)
     rig_run(&rig, 20000000);
     rig.loading = false;
     rig_run(&rig, 10000000); /* all is flushed */
+}
+
+/* Returns the most snapshots that a returning node with that memory has received at a time. */
+static unsigned snapshots_at_a_time(uint64_t memory_bytes)
+{
+    struct groups_counters c = {0};
+    unsigned most = 0;
+    leave_node_behind();
     for (unsigned i = 1; i <= 2; i++)
         pace_set(&host_of(&rig, i)->on.node->moves, 10000, process_mono_us(rig.p[i]));
     assert_int_equal(process_start(rig.p[3]), 0);
@@ -154,14 +160,7 @@ static void test_paced_snapshot(void **state)
     struct groups_counters c;
     struct group_sending sending;
     bool seen = false;
-    rig_start(&rig, 14, 3);
-    rig.often_flush = true;
-    rig.keep_bytes = 500;
-    rig_run(&rig, 3000000);
-    process_die(rig.p[3], PROCESS_KILL);
-    rig_run(&rig, 20000000);
-    rig.loading = false;
-    rig_run(&rig, 10000000); /* all is flushed */
+    leave_node_behind();
     rate = rows_of(rig.p[1]) / 40;
     print_message("%llu bytes a second\n", (unsigned long long)rate);
     begin_us = world_now_us(rig.world);
