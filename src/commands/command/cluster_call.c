@@ -1,5 +1,6 @@
 #include "command/cluster_call.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
@@ -131,37 +132,78 @@ bool cluster_arg_address(struct call *c, int host, int port, struct buffer *out)
     return true;
 }
 
+static bool is_hex(const char *name)
+{
+    return name[strspn(name, "0123456789abcdefABCDEF")] == '\0';
+}
+
+/* A node without the setting node-id is named after the id that it had at its first start. */
+static bool is_generated(const char *name)
+{
+    return strlen(name) == 16 && is_hex(name);
+}
+
+/* Whether `prefix`, which abbreviates only `m`, may instead be the name of a former member. */
+static bool may_be_former(const struct cluster_state *state, const struct cluster_member *m,
+                          struct slice prefix)
+{
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(state, &count);
+    if (begins(m->name, prefix) && !is_generated(m->name))
+        return isdigit(prefix.data[prefix.len - 1]) && isdigit((uint8_t)m->name[prefix.len]);
+    /* It begins an id. So may a name such as "db9" or "db10", if another member is called "db8". */
+    for (const struct cluster_member *other = members; other < members + count; other++) {
+        if (is_hex(other->name) && !is_generated(other->name) &&
+            prefix.len <= strlen(other->name) + 1)
+            return true;
+    }
+    return false;
+}
+
+/* *ret_like is the number of members that `called` abbreviates. */
+static const struct ring_member *find(const struct cluster_view *view, struct slice called,
+                                      bool strict, unsigned *ret_like)
+{
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(view->state, &count);
+    const struct cluster_member *same = NULL, *like = NULL;
+    *ret_like = 0;
+    if (slice_is_word(called, "myself") && cluster_look_self(view) != NULL)
+        return cluster_look_self(view);
+    for (const struct cluster_member *m = members; m < members + count && called.len > 0; m++) {
+        enum likeness likeness = compare(m, called);
+        if (likeness == SAME && (same == NULL || slice_equal(slice_str(m->name), called)))
+            same = m; /* of two names that differ only in case, the exact one */
+        like = likeness == LIKE ? m : like;
+        *ret_like += likeness == LIKE;
+    }
+    if (same == NULL && *ret_like == 1 && !(strict && may_be_former(view->state, like, called)))
+        same = like;
+    return same != NULL ? ring_map_member(cluster_state_map(view->state), same->id)
+                        : cluster_look_at(view, called);
+}
+
+static const struct ring_member *find_or_reply(struct call *c, const struct cluster_view *view,
+                                               struct slice called, bool strict)
+{
+    unsigned like;
+    const struct ring_member *m = find(view, called, strict, &like);
+    int shown = (int)(called.len < 64 ? called.len : 64);
+    if (m == NULL)
+        reply_error(c, "ERR %s member of the cluster is called '%.*s': CLUSTER STATUS lists them",
+                    like > 1 ? "more than one" : "no", shown, (const char *)called.data);
+    return m;
+}
+
 const struct ring_member *cluster_look_named(struct call *c, const struct cluster_view *view, int i)
 {
-    return cluster_look_called(c, view, call_arg(c, i));
+    return find_or_reply(c, view, call_arg(c, i), false);
 }
 
 const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
                                               struct slice called)
 {
-    const struct ring_map *map = cluster_state_map(view->state);
-    unsigned count, like = 0;
-    const struct cluster_member *members = cluster_state_members(view->state, &count);
-    const struct cluster_member *found = NULL;
-    if (slice_is_word(called, "myself"))
-        found = cluster_state_member(view->state, view->self);
-    for (unsigned m = 0; m < count && found == NULL && called.len > 0; m++) {
-        if (compare(&members[m], called) == SAME)
-            found = &members[m];
-    }
-    for (unsigned m = 0; m < count && found == NULL && called.len > 0; m++)
-        like += compare(&members[m], called) == LIKE;
-    for (unsigned m = 0; m < count && found == NULL && like == 1; m++)
-        found = compare(&members[m], called) == LIKE ? &members[m] : NULL;
-    if (found != NULL)
-        return ring_map_member(map, found->id);
-    const struct ring_member *addressed = cluster_look_at(view, called);
-    if (addressed != NULL)
-        return addressed;
-    int shown = (int)(called.len < 64 ? called.len : 64);
-    reply_error(c, "ERR %s member of the cluster is called '%.*s': CLUSTER STATUS lists them",
-                like > 1 ? "more than one" : "no", shown, (const char *)called.data);
-    return NULL;
+    return find_or_reply(c, view, called, true);
 }
 
 uint64_t cluster_look_leader(const struct call *c, unsigned partition)

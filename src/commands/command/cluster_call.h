@@ -23,6 +23,9 @@ bool cluster_look_known(const struct call *c); /* and what the cluster log says 
  * one. */
 const struct ring_member *cluster_look_named(struct call *c, const struct cluster_view *view,
                                              int i);
+/* The same for commands that take a member out of the cluster. When such a command is repeated, the
+ * name of the member that is gone must not abbreviate another. So a prefix may not split a number
+ * in a chosen name ("n1" for n10), nor be a prefix of an id that looks like the members' names. */
 const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
                                               struct slice called);
 /* The one member whose client or peer address is "host:port"; NULL: none. No name is resolved. */

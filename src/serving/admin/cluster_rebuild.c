@@ -33,7 +33,7 @@ static bool parse(struct call *c, const struct cluster_view *view, struct cluste
         return false;
     }
     for (int i = 2; i < end; i++) {
-        const struct ring_member *m = cluster_look_named(c, view, i);
+        const struct ring_member *m = cluster_look_called(c, view, call_arg(c, i));
         if (m == NULL)
             return false;
         if (!cluster_nodes_has(&lost, m->id))

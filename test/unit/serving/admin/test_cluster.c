@@ -52,6 +52,77 @@ static void test_waiting_to_be_taken_in(void **state)
 
 /* --- names --- */
 
+static void add_named(uint64_t id, const char *name)
+{
+    struct cluster_command c = {.code = CLUSTER_ADD,
+                                .add = {.node = id,
+                                        .name = slice_str(name),
+                                        .host = slice_str("10.0.0.9"),
+                                        .weight = 100,
+                                        .features = cluster_state_features(fake_state),
+                                        .version_min = 1,
+                                        .version_max = 1}};
+    assert_int_equal(fake_apply(&c).st, 0);
+    fake_publish();
+}
+
+static void expect_no_member(const char *name)
+{
+    static const char *const forms[][2] = {
+        {"LEAVE", ""},
+        {"LEAVE", "FORCE"},
+        {"CLUSTER REMOVE", ""},
+        {"CLUSTER REMOVE", "FORCE"},
+        {"CLUSTER REPLACE", "n2 FORCE"},
+        {"CLUSTER REPLACE n2", "FORCE"},
+        {"CLUSTER REBUILD", ""},
+        {"CLUSTER REBUILD n2", "FORCE"},
+        {"CLUSTER PLAN LEAVE", ""},
+        {"CLUSTER PLAN REMOVE", ""},
+    };
+    char line[80], error[80];
+    snprintf(error, sizeof(error), "-ERR no member of the cluster is called '%s'", name);
+    for (size_t i = 0; i < sizeof(forms) / sizeof(forms[0]); i++) {
+        snprintf(line, sizeof(line), "%s %s %s", forms[i][0], name, forms[i][1]);
+        expect_in(line, error);
+    }
+}
+
+static void expect_removes(const char *line, uint64_t id)
+{
+    expect_begin(ask_text(line), "+OK");
+    assert_int_equal(ring_map_member(cluster_state_map(fake_state), id)->state, RING_REMOVING);
+}
+
+static void test_cut_name_takes_no_other_node(void **state)
+{
+    add_named(UINT64_C(0xe000000000000001), "torc-10");
+    add_named(UINT64_C(0xe000000000000002), "rack27.example");
+    expect_no_member("torc-1");
+    expect_no_member("RACK2");
+    assert_int_equal(fake_log.proposed, 0);
+    expect_begin(ask_text("CLUSTER WEIGHT torc-1 50"), "+OK"); /* it can be undone */
+    expect_removes("CLUSTER REMOVE rack27 FORCE", UINT64_C(0xe000000000000002));
+    add_named(UINT64_C(0xe000000000000003), "torc-1b");
+    expect_in("CLUSTER REMOVE torc-1 FORCE", "more than one member");
+    add_named(UINT64_C(0xe000000000000004), "TORC-10");
+    expect_removes("CLUSTER REMOVE TORC-10 FORCE", UINT64_C(0xe000000000000004));
+}
+
+static void test_prefix_of_id(void **state)
+{
+    add_named(UINT64_C(0x9876000000000001), "9876000000000001");
+    add_named(UINT64_C(0x8765000000000001), "9123000000000001"); /* as after found-anew */
+    add_named(UINT64_C(0x7654000000000001), "west");
+    expect_removes("CLUSTER REMOVE 98 FORCE", UINT64_C(0x9876000000000001));
+    expect_removes("CLUSTER REMOVE 91 FORCE", UINT64_C(0x8765000000000001));
+    expect_removes("CLUSTER REMOVE 76 FORCE", UINT64_C(0x7654000000000001));
+    add_named(UINT64_C(0xdb10500000000001), "db8");
+    expect_no_member("db1");
+    expect_no_member("db10");
+    expect_removes("CLUSTER REMOVE db105 FORCE", UINT64_C(0xdb10500000000001));
+}
+
 static void test_names(void **state)
 {
     fake_expect(client,
@@ -614,6 +685,8 @@ int main(void)
         ALONE(test_alone),
         THREE(test_waiting_to_be_taken_in),
         THREE(test_names),
+        THREE(test_cut_name_takes_no_other_node),
+        THREE(test_prefix_of_id),
         THREE(test_join),
         THREE(test_join_of_who_cant),
         THREE(test_join_beside_another),
