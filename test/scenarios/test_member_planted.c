@@ -21,6 +21,7 @@
 #include "member/peers.c"
 #include "member/probe.c"
 #include "member/refuse.c"
+#include "member/roll.c"
 #include "member/rumour.c"
 #include "member/sync.c"
 #include "sim/member/member_world.h"

@@ -17,6 +17,8 @@
 #include "member/member_private.h"
 #include "wire/frame.h"
 
+#define REFUTE_PERIODS 2 /* of a suspicion here, before a rumour of death is believed */
+
 /* --- suspicions --- */
 
 static uint64_t suspicion_us(const struct member_core *c, const struct peer *p)
@@ -230,11 +232,23 @@ void member_fact_suspect(struct member_core *c, const struct member_message_susp
     suspicion_begin(c, p, s->by);
     member_rumour_add(c, p, s->by);
     member_out_changed(c, p);
+    if (c->states[MEMBER_SUSPECT] > 1)
+        member_roll_call(c);
 }
 
 static void forget(struct member_core *c, struct member_timer *timer)
 {
     member_peer_remove(c, container_of(timer, struct peer, timer));
+}
+
+/* After a roll call, nodes that are cut off declare all others dead at one moment. If the network
+ * heals just then, those must have time to refute it. */
+static bool is_sudden(const struct member_core *c, const struct peer *p, uint64_t by)
+{
+    if (by == c->self->m.id || c->order_len + 1 < ROLL_MEMBERS_MIN)
+        return false;
+    return p->m.state == MEMBER_ALIVE || member_now_us(c) - p->suspected_us <
+                                             REFUTE_PERIODS * MS_US * c->limits.probe_interval_ms;
 }
 
 void member_fact_dead(struct member_core *c, const struct member_message_dead *d,
@@ -250,8 +264,10 @@ void member_fact_dead(struct member_core *c, const struct member_message_dead *d
         return;
     if (p->m.state == to || p->m.state == MEMBER_LEFT)
         return;
-    if (synced_by != 0 && to == MEMBER_DEAD) { /* a last word for it, as in memberlist */
-        struct member_message_suspect s = {d->node, d->boot, d->incarnation, synced_by};
+    if (to == MEMBER_DEAD && (synced_by != 0 || is_sudden(c, p, d->by))) {
+        /* It gets a last word, as in memberlist's full syncs. */
+        struct member_message_suspect s = {d->node, d->boot, d->incarnation,
+                                           synced_by != 0 ? synced_by : d->by};
         member_fact_suspect(c, &s);
         return;
     }

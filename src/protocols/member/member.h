@@ -19,7 +19,7 @@
  *   counters, over a restart of either by the boots under the MAC. Streams must be fresh by their
  *   own handshake.
  * - Bounded: members_max members; a rumour is sent lambda * log10(members) times; a member sends a
- *   constant number of datagrams a second, whatever the size of the cluster.
+ *   constant number of datagrams a second on average, whatever the size of the cluster.
  * - The same seed and events give the same actions.
  *
  * The caller owes this: now_us is monotonic; a boot higher than all of this node's before; actions

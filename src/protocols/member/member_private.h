@@ -6,6 +6,7 @@
  *   facts.c     alive, suspect, dead; suspicions
  *   rumour.c    which facts are told how often
  *   probe.c     pings and relays, local health
+ *   roll.c      the roll call, when many members fail at once
  *   sync.c      joins and full syncs
  *   out.c       what goes out, actions
  *   clock.c     offsets of clocks
@@ -22,6 +23,8 @@
 #include "member/member.h"
 
 #define CONFIRMATIONS_MAX 4  /* of a suspicion; the limits want suspicion_mult - 2 */
+#define HELPERS_MAX       8  /* of one probe */
+#define ROLL_MEMBERS_MIN  4  /* a roll call needs this node, one that answers, and two silent */
 #define RELAYS_MAX        64 /* pings under way for others; more are answered by a nack */
 #define TOLD_MAX          63 /* times a rumour is sent */
 #define REFUSALS_MAX      16 /* remembered, not to repeat them */
@@ -70,6 +73,13 @@ struct probe {
     unsigned nacks_wanted, nacks;
 };
 
+struct roll {
+    struct member_timer timer;  /* armed while a call is under way */
+    uint64_t sequence;          /* a member's pings have this XOR its id */
+    uint64_t began_us, next_us; /* no other call begins before next_us */
+    unsigned round, prompt;     /* prompt: members that answered the first ping in time */
+};
+
 struct relay { /* somebody asked us to ping another */
     struct member_timer timer;
     bool used, nacked;
@@ -103,6 +113,7 @@ struct member_core {
     struct member_timer probe_timer, probe_late_timer, gossip_timer, sync_timer, join_timer,
         leave_timer;
     struct probe probe;
+    struct roll roll;
     struct relay relays[RELAYS_MAX];
     unsigned health;
     struct list_head rumours[TOLD_MAX + 1];
@@ -205,6 +216,15 @@ void member_probe_relay(struct member_core *c, struct peer *origin,
 void member_probe_ack(struct member_core *c, struct peer *from, const struct member_message_ack *m);
 void member_probe_nack(struct member_core *c, const struct member_message_nack *m);
 void member_health_change(struct member_core *c, int by);
+/* Draws up to k members that `fit`. */
+unsigned member_probe_helpers(struct member_core *c,
+                              bool (*fit)(const struct member_core *c, const struct peer *p,
+                                          uint64_t arg),
+                              uint64_t arg, struct peer *ret_helpers[HELPERS_MAX]);
+
+/* roll.c */
+void member_roll_call(struct member_core *c); /* begins a call, unless there was one recently */
+void member_roll_ack(struct member_core *c, uint64_t sequence); /* may be that of any ack */
 
 /* sync.c */
 void member_sync_period(struct member_core *c, struct member_timer *timer);

@@ -15,7 +15,6 @@
 #include "base/check.h"
 #include "member/member_private.h"
 
-#define HELPERS_MAX  8
 #define NACK_PERCENT 80
 
 void member_health_change(struct member_core *c, int by)
@@ -57,6 +56,8 @@ static void probe_failed(struct member_core *c)
         member_health_change(c, (int)(probe->nacks_wanted - probe->nacks));
     struct member_message_suspect s = {p->m.id, p->m.boot, p->m.incarnation, c->self->m.id};
     member_fact_suspect(c, &s);
+    if (probe->nacks < probe->nacks_wanted || c->states[MEMBER_SUSPECT] > 1)
+        member_roll_call(c);
 }
 
 void member_probe_period(struct member_core *c, struct member_timer *timer)
@@ -82,6 +83,15 @@ static bool may_help(const struct member_core *c, const struct peer *p, uint64_t
     return p->m.state == MEMBER_ALIVE && p->m.id != target;
 }
 
+unsigned member_probe_helpers(struct member_core *c,
+                              bool (*fit)(const struct member_core *c, const struct peer *p,
+                                          uint64_t arg),
+                              uint64_t arg, struct peer *ret_helpers[HELPERS_MAX])
+{
+    unsigned k = c->limits.indirect_probes < HELPERS_MAX ? c->limits.indirect_probes : HELPERS_MAX;
+    return member_peers_draw(c, k, fit, arg, ret_helpers);
+}
+
 void member_probe_late(struct member_core *c, struct member_timer *timer)
 {
     struct probe *probe = &c->probe;
@@ -89,8 +99,7 @@ void member_probe_late(struct member_core *c, struct member_timer *timer)
         return;
     probe->indirect = true;
     struct peer *helpers[HELPERS_MAX];
-    unsigned k = c->limits.indirect_probes < HELPERS_MAX ? c->limits.indirect_probes : HELPERS_MAX;
-    unsigned count = member_peers_draw(c, k, may_help, probe->target, helpers);
+    unsigned count = member_probe_helpers(c, may_help, probe->target, helpers);
     for (unsigned i = 0; i < count; i++) {
         struct out o;
         struct member_message request = {.code = MEMBER_MESSAGE_PING_REQ,
@@ -187,6 +196,7 @@ void member_probe_ack(struct member_core *c, struct peer *from, const struct mem
 {
     if (probe_own_ack(c, from, m))
         return;
+    member_roll_ack(c, m->sequence);
     for (unsigned i = 0; i < RELAYS_MAX; i++) {
         struct relay *r = &c->relays[i];
         if (!r->used || r->sequence != m->sequence || r->target != from->m.id)

@@ -148,6 +148,34 @@ static void test_dead(void **state)
     rig_end(&rig);
 }
 
+/* Nodes 5 and 6 die. Node 1 reaches nodes 3 and 4 only through node 2, and must not accuse them. */
+static void test_roll_call_asks_helpers(void **state)
+{
+    rig_begin(&rig, 6);
+    rig.quiet = true;
+    rig.cut[1][3] = rig.cut[1][4] = true;
+    rig_down(&rig, 5);
+    rig_down(&rig, 6);
+    rig_run(&rig, 30000);
+    assert_int_equal(rig_status(&rig, 1).states[MEMBER_DEAD], 2);
+    for (unsigned node = 1; node <= 4; node++)
+        assert_int_equal(rig_status(&rig, node).refutations, 0);
+    rig_end(&rig);
+}
+
+/* A node that hears no other one suspects only those that its probes have missed. */
+static void test_roll_call_needs_an_answer(void **state)
+{
+    rig_begin(&rig, 6);
+    rig.quiet = true;
+    rig.deaf[1] = true;
+    rig_run(&rig, 6000);
+    struct member_status s = rig_status(&rig, 1);
+    assert_in_range(s.probes_failed, 1, 2);
+    assert_int_equal(s.states[MEMBER_ALIVE], 6 - s.probes_failed);
+    rig_end(&rig);
+}
+
 static void test_rejoin_elsewhere(void **state)
 {
     rig_begin(&rig, 3);
@@ -745,6 +773,8 @@ int main(void)
         cmocka_unit_test(test_indirect_probe),
         cmocka_unit_test(test_suspicion_refuted),
         cmocka_unit_test(test_dead),
+        cmocka_unit_test(test_roll_call_asks_helpers),
+        cmocka_unit_test(test_roll_call_needs_an_answer),
         cmocka_unit_test(test_rejoin_elsewhere),
         cmocka_unit_test(test_join_who_starts_late),
         cmocka_unit_test(test_leave),
