@@ -383,7 +383,6 @@ static void place_init(struct place *p, const struct placement_input *in,
     make_zones(p, members);
     place_zone_limits(p);
     place_shares(p);
-    make_ring(p);
 }
 
 static void place_done(struct place *p)
@@ -494,6 +493,7 @@ int placement_propose(const struct placement_input *in, struct placement_row *re
 
     struct place p;
     place_init(&p, in, members, count);
+    make_ring(&p);
     MEM_AUTO uint16_t *order = mem_alloc((count + 1u) * sizeof(*order));
     make_order(in, &p, order);
     if (in->current != NULL) {
@@ -515,4 +515,16 @@ void placement_report_done(struct placement_report *report)
 {
     free(report->loads);
     *report = (struct placement_report){0};
+}
+
+void placement_add_shares(const struct placement_input *in, uint64_t *shares)
+{
+    struct place p;
+    bool distinct;
+    MEM_AUTO const struct ring_member **members =
+        mem_alloc((in->member_count + 1u) * sizeof(*members));
+    place_init(&p, in, members, find_eligible(in, members, &distinct));
+    for (unsigned m = 0; m < p.member_count; m++)
+        shares[members[m] - in->members] += p.members[m].share;
+    place_done(&p);
 }

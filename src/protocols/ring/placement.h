@@ -71,3 +71,7 @@ struct placement_report {
 int placement_propose(const struct placement_input *input, struct placement_row *ret_rows,
                       struct placement_report *ret_report);
 void placement_report_done(struct placement_report *report); /* frees what it holds */
+
+/* Adds to shares[i] the replicas that input->members[i] should have by weight, as far as rules 1
+ * and 2 allow, in 1/65536 of a replica. The input must be valid; `current` is ignored. */
+void placement_add_shares(const struct placement_input *input, uint64_t *shares);

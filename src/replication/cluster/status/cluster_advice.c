@@ -9,6 +9,7 @@
 #include "cluster/state/cluster_leader_zone.h"
 #include "cluster/status/cluster_builds.h"
 #include "cluster/status/cluster_health.h"
+#include "cluster/status/cluster_outage.h"
 #include "cluster/status/cluster_outlook.h"
 #include "cluster/status/cluster_reshard_report.h"
 #include "cluster/status/cluster_tls.h"
@@ -18,6 +19,9 @@
 #include "ring/slot.h"
 #include "store/tier_damage.h"
 
+#define NODE_STEPS_MAX 8 /* the rest of the list is kept for steps that concern no one node */
+#define SINGLES_MAX    3 /* more unreachable nodes with the same remedy share one step */
+
 /* Appends a step with this text. Returns NULL if the list is full. */
 static struct cluster_advice *add_step(struct cluster_health *h, uint64_t node, const char *format,
                                        ...) __attribute__((format(printf, 3, 4)));
@@ -25,8 +29,10 @@ static struct cluster_advice *add_step(struct cluster_health *h, uint64_t node, 
                                        ...)
 {
     va_list args;
-    if (h->step_count == CLUSTER_STEPS_MAX)
+    if (h->step_count >= (node != 0 ? NODE_STEPS_MAX : CLUSTER_STEPS_MAX)) {
+        h->steps_omitted++;
         return NULL;
+    }
     struct cluster_advice *step = &h->steps[h->step_count++];
     step->node = node;
     va_start(args, format);
@@ -54,16 +60,20 @@ static bool has_last_copy(const struct cluster_health *h, uint64_t node)
 
 /* Advice for an unreachable member. Suggests its removal only if no majority depends on it, and
  * no damaged replica. */
-static void step_away(struct cluster_health *h, uint64_t node, const char *name,
+static void step_away(const struct cluster_view *view, struct cluster_health *h, uint64_t node,
                       const struct cluster_risk *risk)
 {
-    if (risk->partitions > 0)
+    uint64_t epoch;
+    const char *name = cluster_look_name(view, node);
+    if (risk->own > 0)
         add_step(h, node, "start node %s again: without it %u %s no majority", name,
-                 COUNTED(risk->partitions, "partition has", "partitions have"));
-    else if (risk->log)
+                 COUNTED(risk->own, "partition has", "partitions have"));
+    else if (risk->log && ring_set_has_node(cluster_state_voters(view->state, &epoch), node))
         add_step(h, node, "start node %s again: without it the cluster log has no majority", name);
     else if (has_last_copy(h, node))
         add_step(h, node, "start node %s again: it has the only whole copy of damaged rows", name);
+    else if (risk->log) /* a removal needs the cluster log */
+        add_step(h, node, "start node %s again", name);
     else
         set_command(
             add_step(h, node, "start node %s again, or remove it if it is gone for good", name),
@@ -125,7 +135,7 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
         set_command(add_step(h, m->id, "wait until other nodes have the replicas of node %s", name),
                     "CLUSTER MOVES", "");
     else if (cluster_look_how(f->view, m->id) != CLUSTER_ALIVE)
-        step_away(h, m->id, name, risk);
+        step_away(f->view, h, m->id, risk);
     else if (cluster_unwritable(f, m->id))
         step_unwritable(h, m->id, name, risk);
     else if (cluster_disk_hung(f, m->id))
@@ -140,6 +150,91 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
                              "fix the link between node %s and the node that it can't reach", name),
                     "CLUSTER LINKS", "");
 }
+
+/* --- groups of unreachable members --- */
+
+enum remedy { REMEDY_OWN, REMEDY_START, REMEDY_REMOVE, REMEDY_WAIT, REMEDY_GIVEN };
+
+/* Which step the member can share with others. REMEDY_OWN: none. */
+static enum remedy remedy_of(const struct cluster_facts *f, const struct cluster_health *h,
+                             const struct ring_member *m, const struct cluster_risk *risk)
+{
+    if (cluster_look_how(f->view, m->id) == CLUSTER_ALIVE || has_last_copy(h, m->id))
+        return REMEDY_OWN;
+    if (cluster_outlook_stalls(f, m->id).count > 0)
+        return REMEDY_START;
+    if (m->state == RING_REMOVING)
+        return REMEDY_WAIT;
+    return risk->own > 0 || risk->log ? REMEDY_START : REMEDY_REMOVE;
+}
+
+/* `zone` is NULL unless the group stands for a zone that is down. A removal takes one node, so the
+ * command names the first, and the next status names the next. */
+static void step_group(const struct cluster_facts *f, const struct cluster_group *g,
+                       enum remedy remedy, const char *zone, struct cluster_health *h)
+{
+    char names[CLUSTER_REASON_BYTES], head[RING_ZONE_BYTES_MAX + 20] = "";
+    const char *them = PLURAL(g->count, "it", "them");
+    uint64_t first = g->members[0]->id;
+    unsigned partitions = cluster_outage_partitions(f, g);
+    cluster_outage_names(f->view, g, names);
+    if (zone != NULL)
+        snprintf(head, sizeof(head), "zone %s is down: ", zone);
+    if (remedy == REMEDY_WAIT)
+        set_command(add_step(h, 0, "wait until other nodes have the replicas of %s", names),
+                    "CLUSTER MOVES", "");
+    else if (remedy == REMEDY_REMOVE)
+        set_command(add_step(h, first,
+                             "%sstart %s again. If %s gone for good, let new nodes join%s, and "
+                             "replace or remove each old one",
+                             head, names, PLURAL(g->count, "it is", "they are"),
+                             zone != NULL ? " in that zone" : ""),
+                    "CLUSTER REMOVE", cluster_look_name(f->view, first));
+    else if (partitions > 0)
+        add_step(h, 0, "%sstart %s again: without %s %u %s no majority", head, names, them,
+                 COUNTED(partitions, "partition has", "partitions have"));
+    else if (cluster_outage_stops_log(f, g))
+        add_step(h, 0, "%sstart %s again: without %s the cluster log has no majority", head, names,
+                 them);
+    else
+        add_step(h, 0, "%sstart %s again", head, names);
+}
+
+/* Gives one step to each zone that is down, and one to many other members with the same remedy.
+ * `remedies` has an entry for each of `sorted`; those in a group become REMEDY_GIVEN. */
+static void steps_groups(const struct cluster_facts *f, const struct ring_member *const *sorted,
+                         unsigned count, enum remedy *remedies, struct cluster_health *h)
+{
+    MEM_AUTO const struct ring_member **list = mem_alloc((count + 1) * sizeof(*list));
+    for (unsigned i = 0; i < count; i++) {
+        struct cluster_group g = {list, 0};
+        const char *zone = sorted[i]->zone;
+        bool down = cluster_outage_zone(f->view, zone) > 0, needed = false;
+        for (unsigned j = i; down && j < count; j++) {
+            if (strcmp(sorted[j]->zone, zone) != 0 ||
+                (remedies[j] != REMEDY_START && remedies[j] != REMEDY_REMOVE))
+                continue;
+            needed |= remedies[j] == REMEDY_START;
+            remedies[j] = REMEDY_GIVEN;
+            list[g.count++] = sorted[j];
+        }
+        if (g.count > 0)
+            step_group(f, &g, needed ? REMEDY_START : REMEDY_REMOVE, zone, h);
+    }
+    for (enum remedy remedy = REMEDY_START; remedy <= REMEDY_WAIT; remedy++) {
+        struct cluster_group g = {list, 0};
+        for (unsigned i = 0; i < count; i++)
+            if (remedies[i] == remedy)
+                list[g.count++] = sorted[i];
+        if (g.count <= SINGLES_MAX)
+            continue;
+        step_group(f, &g, remedy, NULL, h);
+        for (unsigned i = 0; i < count; i++)
+            remedies[i] = remedies[i] == remedy ? REMEDY_GIVEN : remedies[i];
+    }
+}
+
+/* --- the cluster --- */
 
 /* This node can't tell whether the voters are down or it is cut off from them. */
 static bool may_be_cut_off(const struct cluster_view *view)
@@ -181,7 +276,7 @@ static bool has_any_partition(const struct cluster_view *view)
     return false;
 }
 
-/* No command helps without the cluster log, so this step takes the last place of a full list. */
+/* No command helps without the cluster log. */
 static void step_survivor(const struct cluster_view *view, struct cluster_health *h)
 {
     uint64_t epoch;
@@ -193,7 +288,6 @@ static void step_survivor(const struct cluster_view *view, struct cluster_health
     }
     if (2 * up > voters->count)
         return;
-    h->step_count -= h->step_count == CLUSTER_STEPS_MAX;
     add_step(h, 0,
              "if these nodes are gone for good, keep all data directories: found-anew starts a new "
              "cluster from one survivor. See \"Recover from a lost majority\" in the manual");
@@ -213,8 +307,13 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
                  "this node may be cut off, as it reaches no majority of the voters: check the "
                  "network, and ask another node for its status");
     step_elections(f, h);
+    MEM_AUTO enum remedy *remedies = mem_alloc((count + 1) * sizeof(*remedies));
     for (unsigned i = 0; i < count; i++)
-        step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
+        remedies[i] = remedy_of(f, h, sorted[i], &h->risks[sorted[i] - members]);
+    steps_groups(f, sorted, count, remedies, h);
+    for (unsigned i = 0; i < count; i++)
+        if (remedies[i] != REMEDY_GIVEN)
+            step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
     bool promotable = count == 2 && !cluster_log_acks(f, 0) && has_all_partitions(f->view);
     for (unsigned i = 0; promotable && i < count; i++)
         if (cluster_look_how(f->view, members[i].id) != CLUSTER_ALIVE &&
@@ -380,9 +479,9 @@ static void steps_spread(const struct cluster_facts *f, struct cluster_health *h
     const struct cluster_member *members = cluster_state_members(f->view->state, &member_count);
     char text[CLUSTER_REASON_BYTES];
     for (const struct cluster_keyspace *k = keyspaces; k < keyspaces + count; k++) {
-        if (h->step_count < CLUSTER_STEPS_MAX &&
-            cluster_reshard_advice(f, k, &h->steps[h->step_count]))
-            h->step_count++;
+        struct cluster_advice step = {0};
+        if (cluster_reshard_advice(f, k, &step))
+            set_command(add_step(h, step.node, "%s", step.text), step.command, "");
         bool waits = false;
         for (unsigned i = 0; i < member_count; i++)
             waits |= cluster_load(f, members[i].id, NODE_LOAD_spread_keyspace) == k->id;
@@ -443,4 +542,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, 0, "%s", text);
     if (h->risks != NULL)
         steps_spread(f, h);
+    if (h->steps_omitted > 0)
+        snprintf(h->steps[h->step_count++].text, CLUSTER_REASON_BYTES,
+                 "ask for the status again after these steps: it has %u more", h->steps_omitted);
 }

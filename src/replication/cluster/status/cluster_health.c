@@ -12,6 +12,7 @@
 #include "base/utc.h"
 #include "cluster/state/cluster_numbers.h"
 #include "cluster/status/cluster_isolated.h"
+#include "cluster/status/cluster_outage.h"
 #include "cluster/status/cluster_outlook.h"
 #include "cluster/status/cluster_tls.h"
 #include "cluster/status/cluster_tolerance.h"
@@ -266,8 +267,10 @@ static void add_reason(struct cluster_health *h, const char *word, const char *f
     va_list args;
     if (strcmp(h->word, "down") != 0)
         h->word = word;
-    if (h->reason_count == CLUSTER_REASONS_MAX)
+    if (h->reason_count == CLUSTER_REASONS_MAX) {
+        h->reasons_omitted++;
         return;
+    }
     va_start(args, format);
     vsnprintf(h->reasons[h->reason_count++], CLUSTER_REASON_BYTES, format, args);
     va_end(args);
@@ -411,6 +414,19 @@ static void judge_partitions(const struct cluster_facts *f, struct cluster_healt
                    COUNTED(t->count - t->placed, "partition has", "partitions have"));
 }
 
+static void judge_zones(const struct cluster_view *view, const struct ring_member *const *members,
+                        unsigned count, struct cluster_health *h)
+{
+    for (unsigned i = 0; i < count; i++) {
+        const char *zone = members[i]->zone;
+        unsigned down = cluster_outage_zone(view, zone), first = 0;
+        while (down > 0 && strcmp(members[first]->zone, zone) != 0)
+            first++;
+        if (down > 0 && first == i)
+            add_reason(h, "degraded", "zone %s is down: none of its %u nodes is alive", zone, down);
+    }
+}
+
 static void judge_members(const struct cluster_facts *f, struct cluster_health *h)
 {
     unsigned away = 0, dead = 0, count;
@@ -429,6 +445,7 @@ static void judge_members(const struct cluster_facts *f, struct cluster_health *
     else if (away > 1)
         add_reason(h, "degraded", "%u of %u nodes are %s", away, count,
                    dead == away ? "dead" : "not alive");
+    judge_zones(f->view, members, count, h);
     for (unsigned i = 0; i < count; i++) {
         uint64_t id = members[i]->id;
         if (!cluster_look_live(f->view, id))
@@ -676,6 +693,7 @@ static void judge_stalls(const struct cluster_facts *f, struct cluster_health *h
     unsigned others = h->reason_count - (h->reason_count == CLUSTER_REASONS_MAX);
     if (is_first) {
         memmove(h->reasons[1], h->reasons[0], others * sizeof(h->reasons[0]));
+        h->reasons_omitted += h->reason_count - others;
         h->reason_count = 0;
         h->stands = false;
     }
@@ -747,6 +765,9 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     judge_restore(f, ret_health);
     judge_etcd(f, ret_health);
     judge_stalls(f, ret_health);
+    if (ret_health->reasons_omitted > 0)
+        snprintf(ret_health->reasons[ret_health->reason_count++], CLUSTER_REASON_BYTES,
+                 "and %u more %s", COUNTED(ret_health->reasons_omitted, "reason", "reasons"));
     cluster_advise(f, links, ret_health);
 }
 

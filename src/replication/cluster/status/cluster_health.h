@@ -24,7 +24,7 @@
 #include "node/recovery_notes.h"
 
 #define CLUSTER_REASONS_MAX   8
-#define CLUSTER_STEPS_MAX     8
+#define CLUSTER_STEPS_MAX     16
 #define CLUSTER_COMMAND_BYTES (CLUSTER_NAME_BYTES_MAX + 40)
 
 struct cluster_facts {
@@ -84,6 +84,7 @@ struct cluster_risk {
     uint64_t draining; /* another member that accepts no leaderships; 0: none */
     /* partitions left without a writable majority; place of the first */
     unsigned partitions, first;
+    unsigned own; /* those of `partitions` of which the member has a replica */
     /* partitions with a majority but no leader now; place of the first */
     unsigned leaderless, unled;
     bool log;       /* the cluster log would have no majority */
@@ -169,8 +170,9 @@ struct cluster_health {
     const char *word; /* "ok", "degraded", "down" */
     bool stands; /* the first reason states its own impact, so it is printed without a prefix */
     unsigned reason_count, step_count;
-    char reasons[CLUSTER_REASONS_MAX][CLUSTER_REASON_BYTES];
-    struct cluster_advice steps[CLUSTER_STEPS_MAX]; /* what to do, the most urgent first */
+    unsigned reasons_omitted, steps_omitted; /* if not 0, the list's last entry gives this count */
+    char reasons[CLUSTER_REASONS_MAX + 1][CLUSTER_REASON_BYTES];
+    struct cluster_advice steps[CLUSTER_STEPS_MAX + 1]; /* what to do, the most urgent first */
     struct cluster_tally tally;
     struct cluster_risk *risks;    /* owned; one per member, in map order; NULL: not assessed */
     struct recovery_list recovery; /* owned; empty if the risks are not assessed */

@@ -20,6 +20,7 @@
 #include "group/groups.h"
 #include "node/size_limit_text.h"
 #include "ring/diff.h"
+#include "ring/placement.h"
 #include "ring/slot.h"
 
 #define MOVES_SHOWN_MAX  256 /* far more than a cluster runs at a time */
@@ -199,20 +200,35 @@ static void put_member(const struct cluster_report *r, const struct cluster_view
     put_field_bool(r, "slow", cluster_view_slow(view, m->id));
 }
 
+/* Returns each member's target of replicas over all layers, in the map's order, as placement aims
+ * at it: a zone's members divide what the zone must have. The caller frees the list. */
+static uint64_t *targets(const struct cluster_state *state)
+{
+    const struct ring_map *map = cluster_state_map(state);
+    struct placement_input in = {.partitions = ring_map_partitions(map)};
+    in.members = ring_map_members(map, &in.member_count);
+    uint64_t *all = mem_zalloc((in.member_count + 1) * sizeof(*all));
+    for (unsigned used = cluster_state_layers(state); used != 0; used &= used - 1) {
+        in.replicas = ring_map_layer(map, (unsigned)__builtin_ctz(used))->replicas;
+        placement_add_shares(&in, all);
+    }
+    return all;
+}
+
 static void put_members(const struct cluster_report *r, const struct cluster_view *view)
 {
     unsigned count;
-    uint64_t weights = 0;
+    uint64_t sum = 0;
+    const struct ring_member *in_map = ring_map_members(cluster_state_map(view->state), &count);
     MEM_AUTO const struct ring_member **members = cluster_look_sorted(view->state, &count);
     MEM_AUTO struct share *all = shares(r, view, members, count);
+    MEM_AUTO uint64_t *target = targets(view->state);
     for (unsigned i = 0; i < count; i++)
-        weights += ring_member_eligible(members[i]) ? members[i]->weight : 0;
+        sum += target[i];
     put_array(r, count);
-    for (unsigned i = 0; i < count; i++) {
-        uint64_t weight = ring_member_eligible(members[i]) ? members[i]->weight : 0;
+    for (unsigned i = 0; i < count; i++)
         put_member(r, view, members[i], &all[i],
-                   weights == 0 ? 0 : (weight * 1000 + weights / 2) / weights);
-    }
+                   sum == 0 ? 0 : (target[members[i] - in_map] * 1000 + sum / 2) / sum);
 }
 
 static void put_partitions(const struct cluster_report *r, const struct cluster_view *view,

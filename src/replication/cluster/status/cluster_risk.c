@@ -22,17 +22,19 @@ static void risks_of_row(const struct cluster_facts *f, unsigned place, const st
     unsigned count, owners = row->owners.count;
     const struct ring_map *map = cluster_state_map(f->view->state);
     const struct ring_member *members = ring_map_members(map, &count);
-    if (!cluster_row_grows(f, place, row, 0)) {
+    bool grows = cluster_row_grows(f, place, row, 0);
+    if (!grows)
         count_one(&all->partitions, &all->first, place);
-        return;
-    }
-    if (!cluster_row_led(f, place, row))
+    else if (!cluster_row_led(f, place, row))
         count_one(&all->leaderless, &all->unled, place);
     for (unsigned i = 0; i < owners + row->other.count; i++) {
         uint64_t node = i < owners ? row->owners.list[i].node : row->other.list[i - owners].node;
         const struct ring_member *m = ring_map_member(map, node);
         bool seen = i >= owners && ring_set_has_node(&row->owners, node);
-        if (m != NULL && !seen && !cluster_row_grows(f, place, row, node))
+        if (m == NULL || seen || (grows && cluster_row_grows(f, place, row, node)))
+            continue;
+        risks[m - members].own++;
+        if (grows)
             count_one(&risks[m - members].partitions, &risks[m - members].first, place);
     }
 }

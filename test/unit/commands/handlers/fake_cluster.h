@@ -137,17 +137,19 @@ static inline void fake_drive(unsigned moves)
     }
 }
 
+/* Of a large cluster, only the first three members vote. */
 static inline void fake_found(unsigned members)
 {
+    unsigned founders = members > RING_REPLICAS_MAX ? 3 : members;
     struct cluster_command c = {.code = CLUSTER_FOUND,
                                 .found = {.cluster = FAKE_CLUSTER,
                                           .partitions = FAKE_PARTITIONS,
                                           .replicas = FAKE_REPLICAS,
-                                          .founders = {.count = (uint8_t)members}}};
+                                          .founders = {.count = (uint8_t)founders}}};
     memset(&fake_log, 0, sizeof(fake_log));
     memset(fake_reach, 0, sizeof(fake_reach));
     fake_state = cluster_state_create();
-    for (unsigned i = 0; i < members; i++)
+    for (unsigned i = 0; i < founders; i++)
         c.found.founders.list[i] = fake_member(i);
     assert_int_equal(fake_apply(&c).st, 0);
     for (unsigned i = 0; i < members; i++)
