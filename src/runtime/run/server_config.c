@@ -4,9 +4,11 @@
 #include <string.h>
 
 #include "base/logger.h"
+#include "base/mem.h"
 #include "base/status.h"
 #include "cluster/view/cluster_look.h"
-#include "host/disk_posix.h"
+#include "file/replace.h"
+#include "host/file_read.h"
 #include "net/peers.h"
 #include "node/shard.h"
 #include "run/server_memory.h"
@@ -86,20 +88,10 @@ void server_config_changed(void *ctx)
         peers_set_tls(server->shared.peers, (enum config_tls)s->peer_tls);
 }
 
-int server_open_directory_of(const char *path, struct disk **ret_disk, const char **ret_name)
+int server_replace_file(const char *path, struct slice content)
 {
-    char directory[1024];
-    const char *slash = strrchr(path, '/');
-    if (slash == NULL)
-        snprintf(directory, sizeof(directory), ".");
-    else if (slash == path)
-        snprintf(directory, sizeof(directory), "/");
-    else if ((size_t)(slash - path) >= sizeof(directory))
-        return ST_LIMIT;
-    else
-        snprintf(directory, sizeof(directory), "%.*s", (int)(slash - path), path);
-    *ret_name = slash == NULL ? path : slash + 1;
-    return disk_posix_open(directory, false, ret_disk);
+    int err = replace_file(path, 0640, content);
+    return err == 0 ? 0 : status_from_errno(err);
 }
 
 /* Takes the node's settings after the old file was read. Waiting for the disk may take long:
@@ -108,24 +100,17 @@ int server_open_directory_of(const char *path, struct disk **ret_disk, const cha
 static int rewrite(const struct server *server)
 {
     BUFFER_AUTO struct buffer text = {0};
-    struct disk *disk = NULL;
-    const char *name;
-    uint8_t *old = NULL;
+    MEM_AUTO char *old = NULL;
     size_t old_len = 0;
-    int st = server_open_directory_of(server->settings->file, &disk, &name);
-    if (st < 0)
-        return st;
-    st = disk_read_file(disk, name, CONFIG_FILE_BYTES_MAX, &old, &old_len);
+    int st = file_read_whole(server->settings->file, CONFIG_FILE_BYTES_MAX, &old, &old_len);
     if (st == ST_NOTFOUND) /* somebody removed it: write it anew */
         st = 0;
     if (st == 0) {
         const struct settings *s =
             __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
         config_rewrite(s, slice_make(old, old_len), &text);
-        st = disk_replace_file(disk, name, buffer_slice(&text));
+        st = server_replace_file(server->settings->file, buffer_slice(&text));
     }
-    free(old);
-    disk_posix_close(disk);
     return st;
 }
 

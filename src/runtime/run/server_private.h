@@ -130,8 +130,8 @@ int server_config_rewrite(void *ctx, char *error, size_t error_bytes);
 int server_config_check(void *ctx, struct settings *fresh, unsigned setting, char *error,
                         size_t error_bytes);
 void server_config_changed(void *ctx);
-/* Splits a path into its directory, opened, and the name in it. */
-int server_open_directory_of(const char *path, struct disk **ret_disk, const char **ret_name);
+/* For the operator's files: it keeps their mode and their links (file/replace.h). */
+int server_replace_file(const char *path, struct slice content);
 
 /* server_users.c */
 int server_users_load(struct server *server, char error[CONFIG_ERROR_BYTES]);

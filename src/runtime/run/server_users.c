@@ -16,7 +16,6 @@
 #include "command/access/users_store.h"
 #include "command/client_id.h"
 #include "command/front_state.h"
-#include "host/disk_posix.h"
 #include "host/file_read.h"
 #include "run/server.h"
 #include "run/server_private.h"
@@ -114,20 +113,15 @@ static int note_applied(const struct server *server, struct slice users)
 int server_users_write(void *ctx, const struct users *users, char *error, size_t error_bytes)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    const char *path = ((const struct server *)ctx)->settings->acl_file, *name;
+    const char *path = ((const struct server *)ctx)->settings->acl_file;
     BUFFER_AUTO struct buffer text = {0}, bytes = {0};
-    struct disk *disk;
     users_file_text(users, &text);
     users_encode(users, &bytes);
-    int st = server_open_directory_of(path, &disk, &name);
-    if (st == 0) {
-        pthread_mutex_lock(&lock);
-        st = disk_replace_file(disk, name, buffer_slice(&text));
-        if (st == 0)
-            st = note_applied(ctx, buffer_slice(&bytes));
-        pthread_mutex_unlock(&lock);
-        disk_posix_close(disk);
-    }
+    pthread_mutex_lock(&lock);
+    int st = server_replace_file(path, buffer_slice(&text));
+    if (st == 0)
+        st = note_applied(ctx, buffer_slice(&bytes));
+    pthread_mutex_unlock(&lock);
     if (st < 0)
         snprintf(error, error_bytes, "can't write acl-file %s: %s", path, status_text(st));
     return st;

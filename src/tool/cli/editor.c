@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "client/interrupt.h"
+#include "file/replace.h"
 
 #define HISTORY_LINES   1000
 #define CANCEL_KEY      L'\x03' /* bound to on_cancel; a SIGINT from elsewhere is turned into it */
@@ -294,21 +295,18 @@ static void load_history(struct editor *e)
     el_set(e->el, EL_HIST, history, e->history);
 }
 
-/* Into a file of its own, so that it never was readable for others, then renamed. */
+/* Only its owner may read the history, whatever the mode of the old file was. */
 static void save_history(struct editor *e)
 {
-    if (e->history == NULL || e->history_path == NULL)
-        return;
-    char temporary[PATH_MAX];
-    int n = snprintf(temporary, sizeof(temporary), "%s.%d", e->history_path, (int)getpid());
-    if (n < 0 || (size_t)n >= sizeof(temporary))
-        return;
-    mode_t mask = umask(077);
+    struct replacement r;
     HistEvent event;
-    if (history(e->history, &event, H_SAVE, temporary) < 0 ||
-        rename(temporary, e->history_path) < 0)
-        unlink(temporary);
-    umask(mask);
+    if (e->history == NULL || e->history_path == NULL ||
+        replace_begin(&r, e->history_path, 0600) != 0)
+        return;
+    if (fchmod(r.fd, 0600) < 0 || history(e->history, &event, H_SAVE, r.temporary) < 0)
+        replace_cancel(&r);
+    else
+        (void)replace_commit(&r); /* the prompt works without a history */
 }
 
 struct editor *editor_create(const struct editor_ops *ops, void *ctx, const char *history_path)

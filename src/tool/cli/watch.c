@@ -16,6 +16,7 @@
 #include "client/moment.h"
 #include "client/print.h"
 #include "client/quote.h"
+#include "file/replace.h"
 
 #define BLOCK_MS       2000
 #define RETRY_MS       200
@@ -106,20 +107,15 @@ static int cursor_load(struct watch *w)
 
 static int cursor_save(struct watch *w)
 {
-    BUFFER_AUTO struct buffer name = {0};
-    if (w->args->cursor_file == NULL)
+    BUFFER_AUTO struct buffer text = {0};
+    const char *path = w->args->cursor_file;
+    if (path == NULL)
         return 0;
-    buffer_printf(&name, "%s.new%c", w->args->cursor_file, 0);
-    const char *path = (const char *)name.data;
-    FILE *file = fopen(path, "wbe");
-    if (file == NULL)
-        return failure_errno(&w->failure, errno, "write", path);
-    fprintf(file, "%.*s\n%.*s", (int)w->cursor.len, (const char *)w->cursor.data,
-            (int)w->prefix.len, (const char *)w->prefix.data);
-    bool written = fflush(file) == 0 && fsync(fileno(file)) == 0;
-    if (fclose(file) != 0 || !written || rename(path, w->args->cursor_file) != 0)
-        return failure_errno(&w->failure, errno, "write", path);
-    return 0;
+    buffer_append_slice(&text, buffer_slice(&w->cursor));
+    buffer_append_u8(&text, '\n');
+    buffer_append_slice(&text, w->prefix);
+    int err = replace_file(path, 0666, buffer_slice(&text));
+    return err != 0 ? failure_errno(&w->failure, err, "write", path) : 0;
 }
 
 /* --- requests --- */

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -19,6 +18,7 @@
 #include "client/print.h"
 #include "client/progress.h"
 #include "client/quote.h"
+#include "file/replace.h"
 #include "transfer/csv.h"
 #include "transfer/export_libraries.h"
 #include "transfer/follow/held.h"
@@ -36,9 +36,8 @@
 struct export
 {
     const struct args *args;
-    const char *path;         /* NULL: the standard output */
-    char target[PATH_MAX];    /* the path without symbolic links; "": written in place */
-    char temporary[PATH_MAX]; /* becomes the target */
+    const char *path;        /* NULL: the standard output */
+    struct replacement file; /* its target is "" if the output is written in place */
     int fd;
     enum args_file_format format;
     struct csv_style style;
@@ -177,7 +176,7 @@ static int on_item(void *ctx, const struct entry_view *item, struct failure *fai
         ex->had_records = ex->has_records;
     }
     append_record(ex, &entry);
-    bool holds = entry.part.more && ex->target[0] == '\0' && ex->key_offset >= ex->written;
+    bool holds = entry.part.more && ex->file.target[0] == '\0' && ex->key_offset >= ex->written;
     return ex->out.len >= (holds ? HELD_BYTES_MAX : WRITE_BYTES) ? write_out(ex, failure) : 0;
 }
 
@@ -187,7 +186,7 @@ static bool on_retract(void *ctx)
     if (ex->format == FILE_RDB) /* nothing is written before a key's last part */
         return true;
     if (ex->key_offset < ex->written) {
-        if (ex->target[0] == '\0' || ftruncate(ex->fd, (off_t)ex->key_offset) < 0)
+        if (ex->file.target[0] == '\0' || ftruncate(ex->fd, (off_t)ex->key_offset) < 0)
             return false;
         ex->written = ex->key_offset;
     }
@@ -219,39 +218,23 @@ static int open_output(struct export *ex, struct failure *failure)
         ex->fd = open(ex->path, O_WRONLY | (dangling ? O_CREAT : 0) | O_NOCTTY | O_CLOEXEC, 0666);
         return ex->fd < 0 ? failure_errno(failure, errno, "can't write", ex->path) : 0;
     }
-    if (!there)
-        snprintf(ex->target, sizeof(ex->target), "%s", ex->path);
-    else if (realpath(ex->path, ex->target) == NULL)
-        return failure_errno(failure, errno, "can't write", ex->path);
-    int n = snprintf(ex->temporary, sizeof(ex->temporary), "%s.%d.tmp", ex->target, (int)getpid());
-    if (n < 0 || (size_t)n >= sizeof(ex->temporary))
-        return failure_set(failure, ST_LIMIT, "the name %s is too long.", ex->path);
     interrupt_defer_exit(); /* the temporary file has to go first */
-    ex->fd = open(ex->temporary, O_WRONLY | O_APPEND | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
-    return ex->fd < 0 ? failure_errno(failure, errno, "can't create", ex->temporary) : 0;
-}
-
-static int sync_parent(const char *path, struct failure *failure)
-{
-    char copy[PATH_MAX];
-    snprintf(copy, sizeof(copy), "%s", path);
-    int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int st = fd < 0 || fsync(fd) < 0
-                 ? failure_errno(failure, errno, "can't sync the directory of", path)
-                 : 0;
-    if (fd >= 0)
-        close(fd);
-    return st;
+    int err = replace_begin(&ex->file, ex->path, 0666);
+    ex->fd = ex->file.fd;
+    if (err == ENAMETOOLONG)
+        return failure_set(failure, ST_LIMIT, "the name %s is too long.", ex->path);
+    const char *name = ex->file.temporary[0] != '\0' ? ex->file.temporary : ex->path;
+    return err != 0 ? failure_errno(failure, err, "can't create", name) : 0;
 }
 
 /* An export that lacks keys must not replace an earlier one, or pass for a whole one. */
 static int retarget_incomplete(struct export *ex, struct failure *failure)
 {
     static const char suffix[] = ".incomplete";
-    size_t len = strlen(ex->target);
-    if (len + sizeof(suffix) > sizeof(ex->target))
+    size_t len = strlen(ex->file.target);
+    if (len + sizeof(suffix) > sizeof(ex->file.target))
         return failure_set(failure, ST_LIMIT, "the name %s is too long.", ex->path);
-    memcpy(ex->target + len, suffix, sizeof(suffix));
+    memcpy(ex->file.target + len, suffix, sizeof(suffix));
     return 0;
 }
 
@@ -260,22 +243,21 @@ static int close_output(struct export *ex, int st, struct failure *failure)
 {
     if (ex->path == NULL || ex->fd < 0)
         return st;
-    bool in_place = ex->target[0] == '\0';
-    if (st == 0 && fsync(ex->fd) < 0 && !(in_place && (errno == EINVAL || errno == ENOTSUP)))
-        st = failure_errno(failure, errno, "can't sync", ex->path);
-    if (close(ex->fd) < 0 && st == 0)
-        st = failure_errno(failure, errno, "can't close", ex->path);
-    if (in_place)
-        return st;
-    if (st == 0 && ex->failed > 0)
-        st = retarget_incomplete(ex, failure);
-    if (st == 0 && rename(ex->temporary, ex->target) < 0)
-        st = failure_errno(failure, errno, "can't rename the export to", ex->path);
-    if (st < 0) {
-        unlink(ex->temporary);
+    if (ex->file.target[0] == '\0') {
+        if (st == 0 && fsync(ex->fd) < 0 && errno != EINVAL && errno != ENOTSUP)
+            st = failure_errno(failure, errno, "can't sync", ex->path);
+        if (close(ex->fd) < 0 && st == 0)
+            st = failure_errno(failure, errno, "can't close", ex->path);
         return st;
     }
-    return sync_parent(ex->target, failure);
+    if (st == 0 && ex->failed > 0)
+        st = retarget_incomplete(ex, failure);
+    if (st < 0) {
+        replace_cancel(&ex->file);
+        return st;
+    }
+    int err = replace_commit(&ex->file);
+    return err != 0 ? failure_errno(failure, err, "can't write", ex->path) : 0;
 }
 
 static int export_current(struct export *ex, struct client *client, struct failure *failure)
@@ -371,9 +353,9 @@ static void print_summary(const struct export *ex)
     if (ex->failed > 0) {
         buffer_printf(&text, "torc: the export lacks %" PRIu64 " %s, named above.\n",
                       COUNTED(ex->failed, "key", "keys"));
-        if (ex->target[0] != '\0')
+        if (ex->file.target[0] != '\0')
             buffer_printf(&text, "torc: %s was not written. The other keys are in %s.\n", ex->path,
-                          ex->target);
+                          ex->file.target);
     } else if (ex->args->output == OUTPUT_JSON) { /* never among the records */
         fprintf(ex->path != NULL ? stdout : stderr, "{\"exported\":%" PRIu64 ",\"seconds\":%.3f}\n",
                 exported(ex), seconds);

@@ -7,15 +7,17 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/mem.h"
+#include "file/replace.h"
+
 #define SUFFIX  ".torc-import"
 #define VERSION 1
 /* The offset of a file that was converted to UTF-8 is one of its text, which may be longer. */
 #define TEXT_PER_BYTE_MAX 4
 
-static int make_path(const char *file, const char *suffix, char path[PATH_MAX],
-                     struct failure *failure)
+static int make_path(const char *file, char path[PATH_MAX], struct failure *failure)
 {
-    int n = snprintf(path, PATH_MAX, "%s%s", file, suffix);
+    int n = snprintf(path, PATH_MAX, "%s" SUFFIX, file);
     if (n < 0 || n >= PATH_MAX)
         return failure_set(failure, ST_LIMIT, "the name %s is too long.", file);
     return 0;
@@ -24,7 +26,7 @@ static int make_path(const char *file, const char *suffix, char path[PATH_MAX],
 int resume_load(const char *file, struct failure *failure, struct resume_state *ret_state)
 {
     char path[PATH_MAX];
-    int st = make_path(file, SUFFIX, path, failure);
+    int st = make_path(file, path, failure);
     if (st < 0)
         return st;
     if (access(path, F_OK) < 0 && errno == ENOENT)
@@ -61,10 +63,8 @@ int resume_load(const char *file, struct failure *failure, struct resume_state *
 
 int resume_save(const char *file, const struct resume_state *state, struct failure *failure)
 {
-    char path[PATH_MAX], temporary[PATH_MAX];
-    int st = make_path(file, SUFFIX, path, failure);
-    if (st == 0)
-        st = make_path(file, SUFFIX ".tmp", temporary, failure);
+    char path[PATH_MAX];
+    int st = make_path(file, path, failure);
     if (st < 0)
         return st;
     json_t *root =
@@ -74,20 +74,16 @@ int resume_save(const char *file, const struct resume_state *state, struct failu
                   "line", (json_int_t)state->place.line, "stored", (json_int_t)state->stored,
                   "failed", (json_int_t)state->failed, "server", state->server, "keyspace",
                   state->keyspace, "options", state->options, "in_array", state->place.in_array);
-    int failed = root == NULL || json_dump_file(root, temporary, JSON_COMPACT) < 0 ||
-                 rename(temporary, path) < 0;
-    int err = errno;
+    MEM_AUTO char *text = json_dumps(root, JSON_COMPACT);
+    int err = text != NULL ? replace_file(path, 0666, slice_str(text)) : EIO;
     json_decref(root);
-    if (!failed)
-        return 0;
-    unlink(temporary);
-    return failure_errno(failure, err ? err : EIO, "can't write", path);
+    return err != 0 ? failure_errno(failure, err, "can't write", path) : 0;
 }
 
 void resume_remove(const char *file)
 {
     char path[PATH_MAX];
     struct failure ignored;
-    if (make_path(file, SUFFIX, path, &ignored) == 0)
+    if (make_path(file, path, &ignored) == 0)
         unlink(path);
 }
