@@ -15,6 +15,7 @@
 #include "transfer/dry_run.h"
 #include "transfer/import_libraries.h"
 #include "transfer/left_behind.h"
+#include "transfer/overlap.h"
 #include "transfer/redis_source.h"
 
 #define SHOWN_ERRORS_MAX  10
@@ -23,6 +24,7 @@
 struct migration {
     const struct args *args;
     struct redis_source *source;
+    struct client *target;
     struct sink *sink;
     struct bulk *bulk;
     struct scan_counts counts;
@@ -173,6 +175,11 @@ static int copy_database(struct migration *m, const char *name, struct failure *
     int st = 0;
     for (size_t i = 0; st == 0 && i < m->source->node_count; i++) {
         st = redis_source_use(m->source, i, name, failure);
+        if (st == 0 && i > 0)
+            st = sink_finish(m->sink, failure); /* the check uses the same connection */
+        if (st == 0)
+            st = overlap_check(m->args, &m->source->client, name,
+                               m->args->dry_run ? m->dry_run.client : m->target, failure);
         if (st < 0)
             return st;
         struct scan_from from = redis_source_scan(m->source);
@@ -270,6 +277,7 @@ int migrate_redis_run(const struct args *args, struct client *target)
     static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
     struct migration m = {
         .args = args,
+        .target = target,
     };
     snprintf(m.database, sizeof(m.database), "%d", url.keyspace);
     m.sink = sink_create(target, &ops, &m);

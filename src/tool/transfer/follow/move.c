@@ -11,6 +11,7 @@
 #include "transfer/follow/move_private.h"
 #include "transfer/follow/thread.h"
 #include "transfer/left_behind.h"
+#include "transfer/overlap.h"
 
 volatile sig_atomic_t move_is_following;
 
@@ -107,7 +108,13 @@ static int begin_move(struct move *m, struct failure *failure)
 static int run_move(struct move *m, struct failure *failure)
 {
     struct failure why;
-    int st = mirror_begin(&m->mirror, failure);
+    char database[16];
+    snprintf(database, sizeof(database), "%d", m->url.keyspace);
+    /* First, since mirror_begin() advises flushing a target that holds keys. */
+    int st =
+        overlap_check(m->args, &m->source->client, database, m->mirror.applier.client, failure);
+    if (st == 0)
+        st = mirror_begin(&m->mirror, failure);
     if (st < 0)
         return st;
     left_behind_tell(&m->source->client, m->mirror.applier.client);
