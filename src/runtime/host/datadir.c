@@ -22,11 +22,13 @@
 #include "log/synced_file.h"
 #include "net/os.h"
 
-#define META_BIRTH "birth"
-#define META_LOG   "log"
-#define META_LIFE  "life"
-#define META_BOOT  "boot"
-#define META_ANEW  "anew"
+#define DATADIR_RESTORING "torc.restoring" /* made by `torc restore` (backup/restore.h) */
+
+#define META_BIRTH        "birth"
+#define META_LOG          "log"
+#define META_LIFE         "life"
+#define META_BOOT         "boot"
+#define META_ANEW         "anew"
 
 /* While shards run, any of them may save the identity: datadir_upgrade(). */
 static pthread_mutex_t identity_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -49,24 +51,65 @@ static int sub_directory(const struct datadir *dir, const char *name, struct dis
     return disk_posix_open(path, true, ret_disk);
 }
 
-static void has_entry(void *ctx, const char *name)
+bool datadir_is_segment(const char *name)
 {
-    *(bool *)ctx |= strcmp(name, "log") == 0 || strcmp(name, "rocks") == 0;
+    return strspn(name, "0123456789abcdef") == 16 && strcmp(name + 16, ".seg") == 0;
 }
 
-/* A directory without identity is new, unless it holds data: then the file was lost. */
-static int identity_make(struct datadir *dir, const struct settings *s,
-                         char error[DATADIR_ERROR_BYTES])
+struct contents {
+    bool has_data, has_log_folder, is_restoring;
+};
+
+static void on_entry(void *ctx, const char *name)
 {
-    bool data = false;
-    int st = dir->disk->ops->list(dir->disk, has_entry, &data);
-    if (st == 0 && data) {
+    struct contents *c = ctx;
+    c->has_data |= strcmp(name, "rocks") == 0;
+    c->has_log_folder |= strcmp(name, "log") == 0;
+    c->is_restoring |= strcmp(name, DATADIR_RESTORING) == 0;
+}
+
+static void on_log_entry(void *ctx, const char *name)
+{
+    ((struct contents *)ctx)->has_data |=
+        datadir_is_segment(name) || strcmp(name, SYNCED_FILE) == 0;
+}
+
+/* A folder log/ may be that of a Redis which ran here, so its files decide. */
+static int contents_check(struct datadir *dir, char error[DATADIR_ERROR_BYTES])
+{
+    struct contents c = {0};
+    struct disk *log = NULL;
+    int st = dir->disk->ops->list(dir->disk, on_entry, &c);
+    if (st == 0 && c.has_log_folder)
+        st = sub_directory(dir, "log", &log);
+    if (log != NULL)
+        st = log->ops->list(log, on_log_entry, &c);
+    disk_posix_close(log);
+    if (c.is_restoring) {
+        describe(error, "a `torc restore` into %s has not finished: wait for it, or repeat it",
+                 dir->path);
+        return ST_CORRUPT;
+    }
+    if (c.has_data) {
         describe(error,
                  "%s holds data but no %s: the file was lost. Put it back from a snapshot, or "
                  "choose another data directory",
                  dir->path, IDENTITY_FILE);
         return ST_CORRUPT;
     }
+    if (st < 0)
+        describe(error, "can't open %s%s: %s", dir->path, c.has_log_folder ? "/log" : "",
+                 status_text(st));
+    return st;
+}
+
+/* A directory without identity is new, unless it holds data: then the file was lost. */
+static int identity_make(struct datadir *dir, const struct settings *s,
+                         char error[DATADIR_ERROR_BYTES])
+{
+    int st = contents_check(dir, error);
+    if (st < 0)
+        return st;
     struct identity *id = &dir->identity;
     *id = (struct identity){
         .node_id = os_random(),
@@ -74,8 +117,7 @@ static int identity_make(struct datadir *dir, const struct settings *s,
         .clean = true,
         .durable = s->fsync == FSYNC_ALWAYS,
     };
-    if (st == 0)
-        st = identity_save(dir->disk, id);
+    st = identity_save(dir->disk, id);
     if (st < 0)
         describe(error, "can't write to data directory %s: %s", dir->path, status_text(st));
     return st;

@@ -52,6 +52,8 @@ struct datadir {
     char name[65];       /* of the node */
 };
 
+/* Whether a file in log/ is a segment by its name. Other programs may keep files there, too. */
+bool datadir_is_segment(const char *name);
 /* Whether a server has kept data at `path`. Changes nothing there. */
 bool datadir_exists(const char *path);
 

@@ -5,21 +5,16 @@
  *   3. NAME.tmp/ gets a checkpoint of the cold tier (hard links), then the log's segments up to E,
  *      copied, then the identity, marked so that a node started from it takes a fresh actor;
  *   4. all is synced and NAME.tmp/ becomes NAME/; the oldest beyond snapshot-keep are removed.
- *      A NAME.tmp/ that a kill has left is removed at the next start.
+ *      A NAME.tmp/ that a kill has left is removed at the next start. host/snapshot_dir.h says
+ *      which snapshots a node may remove.
  *
  * The log is read after the checkpoint was made and its start was held before, so what is not in
  * the one is in the other; replay skips what the checkpoint has. A snapshot is a data directory:
  * copy it somewhere and start torcd on the copy. */
-#include <dirent.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -27,15 +22,15 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/disk_posix.h"
+#include "host/snapshot_dir.h"
 #include "log/log_format.h"
 #include "net/os.h"
 #include "net/thread.h"
 #include "run/server_private.h"
 #include "store/pace.h"
 
-#define FLUSH_POLL_US      2000
-#define COPY_BYTES         (64u << 10) /* about as much as is done between two offers of store/pace.h */
-#define SNAPSHOT_NAME_FORM "%Y%m%dT%H%M%SZ"
+#define FLUSH_POLL_US 2000
+#define COPY_BYTES    (64u << 10) /* about as much as is done between two offers of store/pace.h */
 
 struct snapshot {
     struct server *server;
@@ -157,7 +152,7 @@ static int segment_visit(struct log_copy *copy, const char *name)
 static void on_segment(void *ctx, const char *name)
 {
     struct log_copy *copy = ctx;
-    if (copy->status == 0)
+    if (copy->status == 0 && datadir_is_segment(name))
         copy->status = segment_visit(copy, name);
 }
 
@@ -180,16 +175,6 @@ static int log_copy_to(struct server *server, const char *path, uint64_t end_lsn
 
 /* --- the directory --- */
 
-static int remove_entry(const char *path, const struct stat *info, int type, struct FTW *at)
-{
-    return remove(path);
-}
-
-static void remove_tree(const char *path)
-{
-    nftw(path, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
-}
-
 static int identity_copy(struct server *server, struct disk *to)
 {
     struct identity id = datadir_identity(&server->dir); /* last, so its version covers all rows */
@@ -201,7 +186,7 @@ static int identity_copy(struct server *server, struct disk *to)
 
 static int fill(struct server *server, const char *path)
 {
-    char part[SNAPSHOT_PATH_MAX + 128];
+    char part[SNAPSHOT_DIR_PATH_BYTES + 16];
     struct disk *disk = NULL;
     int st = disk_posix_open(path, true, &disk);
     if (st == 0)
@@ -231,86 +216,34 @@ void server_snapshot_parent(const struct server *server, char out[SNAPSHOT_PATH_
         snprintf(out, SNAPSHOT_PATH_MAX, "%s/snapshots", server->dir.path);
 }
 
-static int is_snapshot(const struct dirent *entry)
-{
-    int year, time, end = 0;
-    return sscanf(entry->d_name, "%8dT%6dZ%n", &year, &time, &end) == 2 && end == 16;
-}
-
-static int is_unfinished(const struct dirent *entry)
-{
-    int year, time, end = 0;
-    return sscanf(entry->d_name, "%8dT%6dZ.tmp%n", &year, &time, &end) == 2 && end == 20 &&
-           entry->d_name[end] == '\0';
-}
-
 void server_snapshot_clean(struct server *server)
 {
-    struct dirent **entries;
-    char parent[SNAPSHOT_PATH_MAX], path[SNAPSHOT_PATH_MAX + 300];
+    char parent[SNAPSHOT_PATH_MAX];
     server_snapshot_parent(server, parent);
-    int count = scandir(parent, &entries, is_unfinished, alphasort);
-    for (int i = 0; i < count; i++) {
-        snprintf(path, sizeof(path), "%s/%s", parent, entries[i]->d_name);
-        log_event(LOG_NOTICE, "snapshot_unfinished_removed", "path=%s", path);
-        remove_tree(path);
-        free(entries[i]);
-    }
-    if (count >= 0)
-        free(entries);
-}
-
-/* Names sort by time. */
-static void prune(struct server *server, const char *parent)
-{
-    struct dirent **entries;
-    const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
-    int keep = (int)s->snapshot_keep; /* once: settings don't live as long as removing may take */
-    int count = scandir(parent, &entries, is_snapshot, alphasort);
-    for (int i = 0; i < count; i++) {
-        char path[SNAPSHOT_PATH_MAX + 300];
-        snprintf(path, sizeof(path), "%s/%s", parent, entries[i]->d_name);
-        if (i < count - keep) {
-            log_event(LOG_NOTICE, "snapshot_removed", "path=%s", path);
-            remove_tree(path);
-        }
-        free(entries[i]);
-    }
-    if (count >= 0)
-        free(entries);
+    snapshot_dir_clean(parent, datadir_identity(&server->dir).node_id);
 }
 
 static int take(struct snapshot *snapshot)
 {
     struct server *server = snapshot->server;
-    char parent[SNAPSHOT_PATH_MAX], name[32], temporary[SNAPSHOT_PATH_MAX + 64],
-        target[SNAPSHOT_PATH_MAX + 64];
+    char parent[SNAPSHOT_PATH_MAX];
+    struct snapshot_draft draft = {0};
     struct disk *disk = NULL;
-    time_t now = time(NULL);
-    struct tm utc;
     server_snapshot_parent(server, parent);
-    strftime(name, sizeof(name), SNAPSHOT_NAME_FORM, gmtime_r(&now, &utc));
-    snprintf(temporary, sizeof(temporary), "%s/%s.tmp", parent, name);
-    snprintf(target, sizeof(target), "%s/%s", parent, name);
     int st = disk_posix_open(parent, true, &disk);
     if (st == 0)
-        remove_tree(temporary);
+        st = snapshot_dir_begin(parent, datadir_identity(&server->dir).node_id, &draft);
     if (st == 0)
-        st = fill(server, temporary);
-    if (st == 0)
-        remove_tree(target); /* one taken in the same second, which this one replaces */
-    if (st == 0 && rename(temporary, target) < 0)
-        st = status_from_errno(errno);
+        st = snapshot_dir_end(&draft, fill(server, draft.temporary));
     if (st == 0)
         st = disk->ops->sync_dir(disk);
-    if (st < 0)
-        remove_tree(temporary);
-    else
-        prune(server, parent);
+    const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
+    if (st == 0)
+        snapshot_dir_prune(parent, &draft, (unsigned)s->snapshot_keep);
     disk_posix_close(disk);
-    if (strlen(target) >= sizeof(snapshot->path))
+    if (strlen(draft.path) >= sizeof(snapshot->path))
         return ST_LIMIT;
-    strcpy(snapshot->path, target);
+    strcpy(snapshot->path, draft.path);
     return st;
 }
 

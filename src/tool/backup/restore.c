@@ -29,6 +29,9 @@
 #define BLOB_MAGIC              0x00248f37u /* begins the footer of a blob file */
 #define BLOB_FOOTER_BYTES       32
 #define IDENTITY_LINE_BYTES_MAX 256
+#define STAGE                   "torc.restoring" /* torcd knows this name, too (host/datadir.c) */
+#define STAGE_PART              STAGE "/part"
+#define STAGE_WHOLE             STAGE "/whole"
 
 static int join(char path[PATH_MAX], const char *dir, const char *name, struct failure *failure)
 {
@@ -94,7 +97,31 @@ static bool is_lock_name(const char *name)
     return len >= 4 && strcasecmp(name + len - 4, "lock") == 0;
 }
 
-/* DATA_DIR must be absent, or an empty directory. */
+static bool has_entry(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct failure ignored;
+    struct stat st;
+    return join(path, dir, name, &ignored) == 0 && lstat(path, &st) == 0;
+}
+
+/* Whether a restore has begun to move its copy up, and has not moved the identity yet. */
+static bool is_half_moved(const char *data_dir)
+{
+    return has_entry(data_dir, STAGE_WHOLE "/" RESTORE_IDENTITY) &&
+           !has_entry(data_dir, RESTORE_IDENTITY);
+}
+
+static bool is_left_over(const char *data_dir, const char *name)
+{
+    if (strcmp(name, "log") == 0 || strcmp(name, "rocks") == 0)
+        return is_half_moved(data_dir);
+    if (strcmp(name, "torc.lock") == 0) /* of a torcd that has refused to start */
+        return has_entry(data_dir, STAGE);
+    return strcmp(name, STAGE) == 0 || strcmp(name, "lost+found") == 0;
+}
+
+/* DATA_DIR must be absent, or a directory without data. */
 static int check_target(const char *data_dir, struct failure *failure)
 {
     struct stat st;
@@ -108,7 +135,7 @@ static int check_target(const char *data_dir, struct failure *failure)
     int result = 0, listed = 0;
     for (const char *entry; (entry = folder_next(dir, data_dir, failure, &listed)) != NULL;) {
         char path[PATH_MAX];
-        if (result == 0)
+        if (result == 0 && !is_left_over(data_dir, entry))
             result = failure_set(failure, ST_EXISTS,
                                  "%s is not empty. Restore into a new directory, or move this one "
                                  "away first.",
@@ -262,6 +289,8 @@ static int copy_entry(const char *from_dir, const char *to_dir, const char *name
         return result;
     if (lstat(from, &st) < 0)
         return failure_errno(failure, errno, "can't read", from);
+    if (S_ISDIR(st.st_mode) && mkdir(to, 0700) < 0)
+        return failure_errno(failure, errno, "can't create", to);
     if (S_ISDIR(st.st_mode))
         return copy_tree(from, to, depth + 1, totals, failure);
     if (!S_ISREG(st.st_mode))
@@ -280,8 +309,6 @@ static int copy_tree(const char *from, const char *to, int depth, struct restore
     if (dir == NULL)
         return failure_errno(failure, errno, "can't read", from);
     int result = 0;
-    if (mkdir(to, 0700) < 0)
-        result = failure_errno(failure, errno, "can't create", to);
     for (const char *entry; (entry = folder_next(dir, from, failure, &result)) != NULL;)
         result = copy_entry(from, to, entry, depth, totals, failure);
     closedir(dir);
@@ -292,6 +319,107 @@ static int remove_one(const char *path, const struct stat *st, int kind, struct 
 {
     remove(path);
     return 0;
+}
+
+static void remove_tree(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct failure ignored;
+    if (join(path, dir, name, &ignored) == 0)
+        nftw(path, remove_one, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
+}
+
+/* ---- into a directory that exists ---- */
+
+static void clear_stage(const char *target)
+{
+    if (is_half_moved(target)) {
+        remove_tree(target, "log");
+        remove_tree(target, "rocks");
+    }
+    remove_tree(target, STAGE_PART);
+    remove_tree(target, STAGE_WHOLE);
+}
+
+/* `fd` is that of the target. */
+static int move_up(const char *target, int fd, struct failure *failure)
+{
+    char whole[PATH_MAX];
+    int result = join(whole, target, STAGE_WHOLE, failure);
+    if (result < 0)
+        return result;
+    DIR *dir = renameat(fd, STAGE_PART, fd, STAGE_WHOLE) == 0 ? opendir(whole) : NULL;
+    if (dir == NULL)
+        return failure_errno(failure, errno, "can't create", whole);
+    for (const char *entry; (entry = folder_next(dir, whole, failure, &result)) != NULL;)
+        if (strcmp(entry, RESTORE_IDENTITY) != 0 && renameat(dirfd(dir), entry, fd, entry) < 0)
+            result = failure_errno(failure, errno, "can't move the restored files to", target);
+    if (result == 0 &&
+        (fsync(fd) < 0 || renameat(dirfd(dir), RESTORE_IDENTITY, fd, RESTORE_IDENTITY) < 0))
+        result = failure_errno(failure, errno, "can't move the restored files to", target);
+    closedir(dir);
+    return result;
+}
+
+static int fill_locked(const char *from, const char *target, int fd, struct restore_totals *totals,
+                       struct failure *failure)
+{
+    char part[PATH_MAX];
+    if (mkdirat(fd, STAGE, 0700) < 0 && errno != EEXIST)
+        return failure_errno(failure, errno, "can't write to", target);
+    int result = check_target(target, failure); /* again: from now on no torcd starts here */
+    if (result == 0)
+        result = join(part, target, STAGE_PART, failure);
+    if (result == 0) {
+        clear_stage(target);
+        result = mkdir(part, 0700) < 0 ? failure_errno(failure, errno, "can't create", part)
+                                       : copy_tree(from, part, 0, totals, failure);
+        if (result == 0)
+            result = move_up(target, fd, failure);
+        clear_stage(target);
+    }
+    unlinkat(fd, STAGE, AT_REMOVEDIR);
+    return result < 0 ? result : sync_dir(target, failure);
+}
+
+static int fill_existing(const char *from, const char *target, struct restore_totals *totals,
+                         struct failure *failure)
+{
+    int fd = open(target, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return failure_errno(failure, errno, "can't open", target);
+    int result =
+        flock(fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK
+            ? failure_set(failure, ST_LOCKED, "another restore into %s is running.", target)
+            : fill_locked(from, target, fd, totals, failure);
+    close(fd);
+    return result;
+}
+
+/* ---- into a new directory ---- */
+
+static int fill_new(const char *from, const char *target, struct restore_totals *totals,
+                    struct failure *failure)
+{
+    char temporary[PATH_MAX + 8], parent[PATH_MAX];
+    snprintf(temporary, sizeof(temporary), "%s.tmp", target);
+    if (mkdir(temporary, 0700) < 0)
+        return errno != EEXIST
+                   ? failure_errno(failure, errno, "can't create", temporary)
+                   : failure_set(
+                         failure, ST_EXISTS,
+                         "%s is there, maybe from a restore that was interrupted: remove it "
+                         "first.",
+                         temporary);
+    int result = copy_tree(from, temporary, 0, totals, failure);
+    if (result == 0 && rename(temporary, target) < 0)
+        result = failure_errno(failure, errno, "can't rename the restored directory to", target);
+    if (result < 0) {
+        nftw(temporary, remove_one, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
+        return result;
+    }
+    snprintf(parent, sizeof(parent), "%s", target);
+    return sync_dir(dirname(parent), failure);
 }
 
 /* A path without the slashes at its end. */
@@ -305,7 +433,7 @@ static void trim_slashes(char path[PATH_MAX], const char *text)
 int restore_copy(const char *snapshot, const char *data_dir, const char *torcd,
                  struct restore_totals *ret_totals, struct failure *failure)
 {
-    char from[PATH_MAX], target[PATH_MAX], temporary[PATH_MAX + 8], parent[PATH_MAX];
+    char from[PATH_MAX], target[PATH_MAX];
     if (strlen(snapshot) >= PATH_MAX || strlen(data_dir) >= PATH_MAX - 8 || data_dir[0] == '\0')
         return failure_set(failure, ST_INVALID, "a path is empty or too long.");
     trim_slashes(from, snapshot);
@@ -313,28 +441,12 @@ int restore_copy(const char *snapshot, const char *data_dir, const char *torcd,
     int result = check_snapshot(from, failure);
     if (result == 0)
         result = check_target(target, failure);
-    if (result < 0)
-        return result;
-    snprintf(temporary, sizeof(temporary), "%s.tmp", target);
-    struct stat st;
-    if (lstat(temporary, &st) == 0)
-        return failure_set(failure, ST_EXISTS,
-                           "%s is there, maybe from a restore that was interrupted: remove it "
-                           "first.",
-                           temporary);
+    if (result == 0)
+        result = check_tables(from, torcd, failure);
     struct restore_totals totals = {0};
-    result = check_tables(from, torcd, failure);
-    if (result < 0)
-        return result;
-    result = copy_tree(from, temporary, 0, &totals, failure);
-    if (result == 0 && rename(temporary, target) < 0)
-        result = failure_errno(failure, errno, "can't rename the restored directory to", target);
-    if (result < 0) {
-        nftw(temporary, remove_one, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
-        return result;
-    }
-    trim_slashes(parent, target);
-    result = sync_dir(dirname(parent), failure);
+    if (result == 0)
+        result =
+            (access(target, F_OK) == 0 ? fill_existing : fill_new)(from, target, &totals, failure);
     if (result == 0)
         *ret_totals = totals;
     return result;

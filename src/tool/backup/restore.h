@@ -7,8 +7,14 @@
  *   snapshot/rocks/N.blob    the same
  *   snapshot/rocks/...       all others are copied
  *
- * Everything is made in DATA_DIR.tmp and synced, then renamed: DATA_DIR is complete or not there.
- * It must not hold anything before. The snapshot is not changed. A damaged table file is refused
+ * A new DATA_DIR is made as DATA_DIR.tmp and synced, then renamed: it is complete or not there.
+ * One that exists may be a mount point, so it is filled from within, and keeps its mode and owner:
+ *
+ *   1. the snapshot is copied to DATA_DIR/torc.restoring/part, which is then renamed to whole;
+ *   2. its entries are moved up, the identity last. Until then torcd refuses the directory.
+ *
+ * DATA_DIR must hold nothing but lost+found, or what a killed restore has left, which is removed.
+ * The snapshot is not changed. A damaged table file is refused
  * (backup/restore_verify.h); damage in other files is found by the server when it starts. */
 #pragma once
 

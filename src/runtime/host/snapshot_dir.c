@@ -1,0 +1,200 @@
+#include "host/snapshot_dir.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/buffer.h"
+#include "base/glob.h"
+#include "base/logger.h"
+#include "base/mem.h"
+#include "base/status.h"
+#include "host/datadir.h"
+#include "host/disk_posix.h"
+
+#define NAME_FORM  "%Y%m%dT%H%M%SZ"
+#define NAME_BYTES sizeof("20260131T120000Z")
+#define TWO_DIGITS "[0-9][0-9]"
+#define NAME_PATTERN \
+    TWO_DIGITS TWO_DIGITS TWO_DIGITS TWO_DIGITS "T" TWO_DIGITS TWO_DIGITS TWO_DIGITS "Z"
+#define NAMES_MAX      1000 /* tried for a new snapshot */
+#define PART_BYTES     (SNAPSHOT_DIR_PATH_BYTES + 32)
+#define OPEN_FILES_MAX 16
+
+static const char *part(char out[PART_BYTES], const char *path, const char *name)
+{
+    snprintf(out, PART_BYTES, "%s/%s", path, name);
+    return out;
+}
+
+static bool is_own(const char *path, uint64_t node, bool is_unfinished)
+{
+    char lock[PART_BYTES];
+    struct stat info;
+    struct disk *disk;
+    struct identity id;
+    if (lstat(path, &info) < 0 || !S_ISDIR(info.st_mode) ||
+        lstat(part(lock, path, DATADIR_LOCK_FILE), &info) == 0 ||
+        disk_posix_open(path, false, &disk) < 0)
+        return false;
+    int st = identity_load(disk, &id);
+    disk_posix_close(disk);
+    return st == 0 ? id.node_id == node && id.actor == 0 : st == ST_NOTFOUND && is_unfinished;
+}
+
+/* --- removing --- */
+
+static int remove_entry(const char *path, const struct stat *info, int type, struct FTW *at)
+{
+    remove(path);
+    return 0;
+}
+
+static int remove_log_entry(const char *path, const struct stat *info, int type, struct FTW *at)
+{
+    if (at->level == 0)
+        rmdir(path);
+    else if (at->level == 1 && datadir_is_segment(path + at->base))
+        unlink(path);
+    return 0;
+}
+
+/* The first step makes the snapshot incomplete for `torc restore`. The identity goes last, so that
+ * a removal which was killed is finished by a later one. */
+static void remove_snapshot(const char *path)
+{
+    char name[PART_BYTES], staged[PART_BYTES];
+    part(staged, path, "rocks.tmp"); /* RocksDB makes a checkpoint under this name, too */
+    rename(part(name, path, "rocks"), staged);
+    nftw(staged, remove_entry, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
+    nftw(part(name, path, "log"), remove_log_entry, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
+    unlink(part(name, path, IDENTITY_FILE ".tmp"));
+    unlink(part(name, path, IDENTITY_FILE));
+    rmdir(path);
+}
+
+/* Returns a descriptor, or -1 if another process holds the lock. */
+static int lock_directory(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
+        return fd;
+    close(fd);
+    return -1;
+}
+
+/* --- a new one --- */
+
+int snapshot_dir_begin(const char *parent, uint64_t node, struct snapshot_draft *draft)
+{
+    time_t now = time(NULL);
+    draft->node = node;
+    for (time_t at = now; at < now + NAMES_MAX; at++) {
+        char name[NAME_BYTES] = "";
+        struct tm utc;
+        struct stat info;
+        strftime(name, sizeof(name), NAME_FORM, gmtime_r(&at, &utc));
+        snprintf(draft->path, sizeof(draft->path), "%s/%s", parent, name);
+        snprintf(draft->temporary, sizeof(draft->temporary), "%s/%s.tmp", parent, name);
+        if (mkdir(draft->temporary, 0750) < 0) {
+            if (errno != EEXIST)
+                return status_from_errno(errno);
+            continue;
+        }
+        /* Checked only now: while this node holds the temporary name, no other takes the final. */
+        bool is_free = lstat(draft->path, &info) < 0 || is_own(draft->path, node, false);
+        draft->fd = is_free ? lock_directory(draft->temporary) : -1;
+        if (draft->fd >= 0)
+            return 0;
+        rmdir(draft->temporary);
+    }
+    return ST_EXISTS;
+}
+
+int snapshot_dir_end(struct snapshot_draft *draft, int status)
+{
+    /* One of the same second is exchanged for the new one, so that a kill leaves either. */
+    bool replaces = status == 0 && is_own(draft->path, draft->node, false);
+    bool exchanged = replaces && renameat2(AT_FDCWD, draft->temporary, AT_FDCWD, draft->path,
+                                           RENAME_EXCHANGE) == 0;
+    if (replaces && !exchanged) /* the file system lacks that call */
+        remove_snapshot(draft->path);
+    if (status == 0 && !exchanged && rename(draft->temporary, draft->path) < 0)
+        status = status_from_errno(errno);
+    if (status < 0 || exchanged)
+        remove_snapshot(draft->temporary);
+    close(draft->fd);
+    return status;
+}
+
+/* --- old ones --- */
+
+struct search {
+    const char *parent;
+    uint64_t node;
+    bool is_unfinished;
+    struct buffer paths; /* sorted; SNAPSHOT_DIR_PATH_BYTES for each */
+};
+
+static void on_entry(void *ctx, const char *name)
+{
+    struct search *s = ctx;
+    char path[SNAPSHOT_DIR_PATH_BYTES] = "";
+    const char *pattern = s->is_unfinished ? NAME_PATTERN ".tmp" : NAME_PATTERN;
+    snprintf(path, sizeof(path), "%s/%s", s->parent, name);
+    if (glob_match(slice_str(pattern), slice_str(name), false) &&
+        is_own(path, s->node, s->is_unfinished))
+        buffer_append(&s->paths, path, sizeof(path));
+}
+
+static size_t search_run(struct search *s)
+{
+    struct disk *disk = NULL;
+    if (disk_posix_open(s->parent, false, &disk) == 0)
+        (void)disk->ops->list(disk, on_entry, s); /* what is not listed is kept */
+    disk_posix_close(disk);
+    return s->paths.len / SNAPSHOT_DIR_PATH_BYTES;
+}
+
+static const char *found(const struct search *s, size_t i)
+{
+    return (const char *)s->paths.data + i * SNAPSHOT_DIR_PATH_BYTES;
+}
+
+void snapshot_dir_prune(const char *parent, const struct snapshot_draft *newest, unsigned keep)
+{
+    struct search s = {.parent = parent, .node = newest->node};
+    size_t count = search_run(&s), oldest = 0;
+    while (oldest < count && strcmp(found(&s, oldest), newest->path) <= 0)
+        oldest++;
+    for (size_t i = 0; i + keep < count; i++) {
+        const char *path = found(&s, (oldest + i) % count);
+        if (!is_own(path, s.node, false)) /* a server may have started there meanwhile */
+            continue;
+        log_event(LOG_NOTICE, "snapshot_removed", "path=%s", path);
+        remove_snapshot(path);
+    }
+    buffer_free(&s.paths);
+}
+
+void snapshot_dir_clean(const char *parent, uint64_t node)
+{
+    struct search s = {.parent = parent, .node = node, .is_unfinished = true};
+    for (size_t i = 0, count = search_run(&s); i < count; i++) {
+        const char *path = found(&s, i);
+        int fd = lock_directory(path);
+        if (fd < 0)
+            continue;
+        remove_snapshot(path);
+        if (access(path, F_OK) < 0)
+            log_event(LOG_NOTICE, "snapshot_unfinished_removed", "path=%s", path);
+        close(fd);
+    }
+    buffer_free(&s.paths);
+}
