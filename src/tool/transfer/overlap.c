@@ -149,16 +149,16 @@ int overlap_check(const struct args *args, struct client *source, const char *da
     if (verdict == SAME && !has_ids)
         verdict = UNKNOWN;
     if (st == 0 && verdict != SAME && args->follow && from.is_torc)
-        return failure_set(
-            failure, ST_UNSUPPORTED,
-            "the source is a Torc, which --follow can't follow. Leave that option out.");
+        return failure_set(failure, ST_UNSUPPORTED,
+                           "the source can't be followed: it is a Torc. Leave out --follow.");
     if (st == 0 && verdict == UNKNOWN && !args->dry_run && !args->follow)
         st = probe(args, source, target, failure, &verdict);
     if (st < 0 || verdict != SAME)
         return st;
-    return failure_set(failure, ST_INVALID,
-                       "the source is the target: both are keyspace %s of one %s. Name the target "
-                       "with -h and -p, or another keyspace with -n%s.",
-                       keyspaces_current(target, name), to.is_member ? "cluster" : "server",
-                       args->follow ? "; --follow needs an empty one" : "");
+    return failure_set(
+        failure, ST_INVALID,
+        "the source is the target: both are keyspace %s of one %s. Name the target "
+        "with -h and -p, or another keyspace with -n%s.",
+        keyspaces_current(target, name), to.is_member ? "cluster" : "server",
+        args->follow ? ". --follow needs an empty one, and refuses a source if it is a Torc" : "");
 }
