@@ -197,6 +197,27 @@ def idle(part: Result) -> Blocks:
             table(["Nodes", "Partitions", "kB/s", "Share of a core", "Wake-ups/s", "Resident MiB a node"], rows, labels=0)]
 
 
+def by_nodes(part: Result) -> Blocks:
+    rows = ([f"{one['nodes']}", f"{one['cores']:.2%}", f"{one['packets']:,.0f}", f"{one['disk_bytes'] / MIB:,.0f}",
+             f"{one['SET']['per_s']:,.0f}",
+             *(cell for name in ("SET", "KEYS") for cell in (f"{one[name]['cpu_s'] * 1e6:,.0f}", f"{one[name]['packets']:,.1f}"))]
+            for one in part["rows"])
+    return [table(["Nodes", "Idle: share of a core", "Idle: packets/s", "Disk MiB", "`SET`/s", "`SET`: CPU µs", "`SET`: packets",
+                   "`KEYS`: CPU µs", "`KEYS`: packets"], rows, labels=0),
+            text(f"""Each cluster is new, and has three zones, three replicas and `{part['flags']}`. The idle figures and the disk are
+                 means for one node. The disk is measured last, after writing {part['keys']:,} values of {part['value_bytes']:,} bytes, and
+                 includes the log."""),
+            text(f"""One client sends one request at a time for {part['seconds']} s. It sets {part['few_keys']:,} keys in turn, and its
+                 `KEYS` matches none. A request's CPU time and packets are those of all nodes, less what the idle cluster uses. Packets
+                 are all that cross the loopback interface, with the client's and TCP's acknowledgements."""),
+            text("""A `SET` needs the same messages at every size: two appends, their results, and a request to the leader with its answer.
+                 The other packets are heartbeats. For 300 ms after a write, a partition sends them to both followers every 50 ms, which
+                 makes about 24 messages with their results. Messages for the same node share a packet. Three nodes are three pairs, so
+                 nearly all heartbeats travel with others. Thirty nodes in three zones are 300 pairs, so far fewer do. This cost is
+                 for each recently written partition, and its share of a write falls as the rate of writes rises. `KEYS` asks every
+                 node that leads a partition.""")]
+
+
 def other_loads(part: Result) -> Blocks:
     return [text("""With `fsync always` (`appendfsync always` for the others), every reply waits for a sync. The script calls `INCR`
                  and `EXPIRE`;
@@ -500,7 +521,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "disk-writes": ("Bytes written to disk", disk_writes), "export": ("Export", export),
     "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
     "replication": ("The cost of replication", replication), "transactions": ("Transactions across partitions", transactions),
-    "idle": ("Idle clusters", idle),
+    "idle": ("Idle clusters", idle), "nodes": ("From 3 to 30 nodes", by_nodes),
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "trees": ("Pipelined writes of collections", trees), "beyond": ("Beyond memory", beyond_memory),
