@@ -206,6 +206,12 @@ const struct ring_member *cluster_look_called(struct call *c, const struct clust
     return find_or_reply(c, view, called, true);
 }
 
+const struct ring_member *cluster_look_find(const struct cluster_view *view, struct slice called)
+{
+    unsigned like;
+    return find(view, called, true, &like);
+}
+
 uint64_t cluster_look_leader(const struct call *c, unsigned partition)
 {
     struct cluster_facts f = {.view = c->shard->view, .node = c->node};

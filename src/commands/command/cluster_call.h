@@ -28,6 +28,8 @@ const struct ring_member *cluster_look_named(struct call *c, const struct cluste
  * in a chosen name ("n1" for n10), nor be a prefix of an id that looks like the members' names. */
 const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
                                               struct slice called);
+/* As cluster_look_called(), but replies nothing. */
+const struct ring_member *cluster_look_find(const struct cluster_view *view, struct slice called);
 /* The one member whose client or peer address is "host:port"; NULL: none. No name is resolved. */
 const struct ring_member *cluster_look_at(const struct cluster_view *view, struct slice address);
 /* Appends argv[host] and argv[port] as "host:port". false: there is no number at `port`. */

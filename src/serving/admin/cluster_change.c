@@ -36,6 +36,8 @@ struct change {
     bool judged;                  /* refusals are for `then` */
     void (*next)(struct call *c); /* of cluster_switch_on(), in place of `then` */
     uint64_t features;            /* still to switch on before `next` */
+    cluster_step_fn *step;        /* of cluster_change_step(), in place of `then` */
+    struct slice state;           /* for `step`; points behind this struct */
     struct cluster_result result;
     uint64_t until_us;
     struct flush_request record; /* of cluster_change_recorded() */
@@ -125,7 +127,9 @@ static void change_end(struct change *change)
 {
     struct call *c = change->c;
     if (c != NULL) {
-        if (change->next != NULL && (change->result.st >= 0 || change->result.st == ST_EXISTS))
+        if (change->step != NULL)
+            change->step(c, 0, &change->result, change + 1);
+        else if (change->next != NULL && (change->result.st >= 0 || change->result.st == ST_EXISTS))
             cluster_switch_on(c, change->features, change->next);
         else if (change->result.st < 0 && !change->judged)
             cluster_reply_refusal(c, 0, &change->result);
@@ -153,7 +157,7 @@ static void on_spread(struct cluster_spread *spread)
 /* This node has it, or will not in time. */
 static void change_spread(struct change *change)
 {
-    if (change->c == NULL || change->then != NULL || change->next != NULL ||
+    if (change->c == NULL || change->then != NULL || change->next != NULL || change->step != NULL ||
         change->result.st < 0 || !is_seen(change)) {
         change_end(change);
         return;
@@ -179,12 +183,12 @@ static void on_answer(struct cluster_proposal *p, int st, const struct cluster_r
     struct env *env = change->home->env;
     flush_log_decided(change->home->node, &change->record, st, result);
     if (st < 0) {
-        struct call *c = change->c;
+        if (change->c != NULL && change->step != NULL)
+            change->step(change->c, st, NULL, change + 1);
+        else if (change->c != NULL)
+            cluster_reply_refusal(change->c, st, NULL);
+        call_await_end(&change->c);
         free(change);
-        if (c == NULL)
-            return;
-        cluster_reply_refusal(c, st, NULL);
-        call_resume(c);
         return;
     }
     change->result = *result;
@@ -203,8 +207,11 @@ static void begin(struct call *c, const struct cluster_command *command,
 {
     if (!cluster_changeable(c))
         return;
-    struct change *change = mem_dup(ending, sizeof(*ending));
+    struct change *change = mem_alloc(sizeof(*change) + ending->state.len);
     BUFFER_AUTO struct buffer bytes = {0};
+    *change = *ending;
+    if (ending->state.len > 0)
+        change->state.data = memcpy(change + 1, ending->state.data, ending->state.len);
     change->proposal.done = on_answer;
     change->proposal.orphan = change;
     change->timer.fire = on_timer;
@@ -224,6 +231,12 @@ void cluster_change_judged(struct call *c, const struct cluster_command *command
                            cluster_then_fn *then)
 {
     begin(c, command, &(struct change){.then = then, .status = "OK", .judged = true});
+}
+
+void cluster_change_step(struct call *c, const struct cluster_command *command,
+                         cluster_step_fn *step, const void *state, size_t bytes)
+{
+    begin(c, command, &(struct change){.step = step, .state = slice_make(state, bytes)});
 }
 
 void cluster_change_replying(struct call *c, const struct cluster_command *command,

@@ -12,6 +12,12 @@ void cluster_change(struct call *c, const struct cluster_command *command, clust
 /* The same, but `then` is given refusals, too. It may begin another change instead of replying. */
 void cluster_change_judged(struct call *c, const struct cluster_command *command,
                            cluster_then_fn *then);
+/* One change of a series. `step` is given every outcome, also a failure `st` without a result, and
+ * a copy of the `bytes` at `state`. It replies, or begins the next change. */
+typedef void cluster_step_fn(struct call *c, int st, const struct cluster_result *result,
+                             void *state);
+void cluster_change_step(struct call *c, const struct cluster_command *command,
+                         cluster_step_fn *step, const void *state, size_t bytes);
 /* As cluster_change() without `then`, but replies `status`, a static text, in place of OK. */
 void cluster_change_replying(struct call *c, const struct cluster_command *command,
                              const char *status);

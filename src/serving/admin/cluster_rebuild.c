@@ -1,11 +1,16 @@
-/* CLUSTER REBUILD [node ...] [FORCE]: partitions that have no majority without these nodes continue
- * with their surviving replicas, and the nodes are removed (cluster/state/cluster_rebuild.h).
+/* CLUSTER REBUILD [node | ZONE zone ...] [FORCE]: partitions that have no majority without these
+ * nodes continue with their surviving replicas, and the nodes are removed
+ * (cluster/state/cluster_rebuild.h).
  *
  * Without FORCE it only lists what would be rebuilt and what may be lost; the nodes default to the
- * unreachable ones. FORCE needs the names, and is refused while any of these nodes may be alive. */
+ * unreachable ones. FORCE needs the names, and is refused while any of these nodes may be alive.
+ *
+ * FORCE checks all nodes together, and then declares them dead in batches that fit a command of the
+ * cluster log. If that is interrupted, the same command declares the others. */
 #include <stdio.h>
 
 #include "admin/cluster_change.h"
+#include "base/mem.h"
 #include "base/plural.h"
 #include "call/handlers.h"
 #include "cluster/status/cluster_outlook.h"
@@ -19,35 +24,89 @@ static bool is_forced(struct call *c)
     return c->argc > 2 && call_arg_is(c, c->argc - 1, "force");
 }
 
-/* Returns false after an error reply. */
-static bool parse(struct call *c, const struct cluster_view *view, struct cluster_nodes *ret_lost)
+struct rebuild {
+    struct cluster_lost lost;
+    bool resumes;        /* an earlier command has declared only some of the nodes dead */
+    unsigned unknown;    /* names of no member, which only a resumed rebuild accepts */
+    unsigned partitions; /* that have no majority without all the nodes */
+    unsigned batches;    /* that the cluster log has taken */
+    unsigned next;       /* the first node of `lost` that no batch has covered */
+};
+
+/* Whether the node is being removed, or is gone. */
+static bool is_declared(const struct cluster_view *view, uint64_t node)
 {
-    struct cluster_nodes lost = {0};
-    int end = c->argc - is_forced(c);
+    const struct ring_member *m = ring_map_member(cluster_state_map(view->state), node);
+    return m == NULL || m->state == RING_REMOVING;
+}
+
+/* "zone" is no keyword where both it and the next word name members. */
+static bool is_zone(struct call *c, const struct cluster_view *view, int i, int end)
+{
+    return i + 1 < end && call_arg_is(c, i, "zone") &&
+           (cluster_look_find(view, call_arg(c, i)) == NULL ||
+            cluster_look_find(view, call_arg(c, i + 1)) == NULL);
+}
+
+/* Returns false after an error reply. */
+static bool add_zone(struct call *c, const struct cluster_view *view, int i,
+                     struct cluster_lost *lost)
+{
+    unsigned count, found = 0;
+    struct slice zone = call_arg(c, i);
+    if (!cluster_zone_arg(c, i))
+        return false;
+    MEM_AUTO const struct ring_member **members = cluster_look_sorted(view->state, &count);
+    for (unsigned m = 0; m < count && zone.len > 0; m++) {
+        if (slice_equal(slice_str(members[m]->zone), zone)) {
+            cluster_lost_add(lost, members[m]->id);
+            found++;
+        }
+    }
+    if (found == 0)
+        reply_error(c, "ERR no member of the cluster is in zone '%.*s': CLUSTER STATUS lists them",
+                    (int)zone.len, (const char *)zone.data);
+    return found > 0;
+}
+
+/* Fills a zeroed `r`. Returns false after an error reply. */
+static bool parse(struct call *c, const struct cluster_view *view, struct rebuild *r)
+{
+    int end = c->argc - is_forced(c), first_unknown = 0;
+    bool many = end - 2 > (int)RING_REPLICAS_MAX;
     if (end == 2 && is_forced(c)) {
         reply_error(c, "ERR name the nodes that are gone for good: CLUSTER REBUILD lists them");
         return false;
     }
-    if (end - 2 > (int)RING_REPLICAS_MAX) {
-        reply_error(c, "ERR name up to %u nodes at a time", RING_REPLICAS_MAX);
-        return false;
+    if (end == 2) {
+        struct cluster_facts facts = cluster_look_facts(c);
+        r->lost = cluster_outlook_unreachable(&facts);
     }
     for (int i = 2; i < end; i++) {
-        const struct ring_member *m = cluster_look_called(c, view, call_arg(c, i));
-        if (m == NULL)
-            return false;
-        if (!cluster_nodes_has(&lost, m->id))
-            lost.list[lost.count++] = m->id;
+        const struct ring_member *m = cluster_look_find(view, call_arg(c, i));
+        if (is_zone(c, view, i, end)) {
+            many = true;
+            if (!add_zone(c, view, ++i, &r->lost))
+                return false;
+        } else if (m != NULL) {
+            cluster_lost_add(&r->lost, m->id);
+        } else if (r->unknown++ == 0) {
+            first_unknown = i;
+        }
     }
-    struct cluster_facts facts = cluster_look_facts(c);
-    *ret_lost = end == 2 ? cluster_outlook_unreachable(&facts) : lost;
-    return true;
+    unsigned dead = 0;
+    for (unsigned i = 0; i < r->lost.count; i++)
+        dead += is_declared(view, r->lost.list[i]);
+    /* Nodes of the first batch may have been forgotten since, and even all of them. */
+    r->resumes = many && (dead > 0 || r->unknown >= RING_REPLICAS_MAX) && dead < r->lost.count;
+    return r->unknown == 0 || r->resumes ||
+           cluster_look_called(c, view, call_arg(c, first_unknown)) != NULL;
 }
 
 /* --- listing --- */
 
 /* Counts the partitions for each enum cluster_loss. */
-static void count_losses(const struct cluster_facts *f, const struct cluster_nodes *lost,
+static void count_losses(const struct cluster_facts *f, const struct cluster_lost *lost,
                          unsigned counts[CLUSTER_LOSS_ALL + 1])
 {
     struct ring_set survivors;
@@ -94,8 +153,7 @@ static void reply_partition(struct call *c, const struct cluster_view *view, uns
 }
 
 static void append_next(struct call *c, const struct cluster_view *view,
-                        const struct cluster_nodes *lost, const unsigned *counts,
-                        struct buffer *out)
+                        const struct cluster_lost *lost, const unsigned *counts, struct buffer *out)
 {
     char obstacle[CLUSTER_OBSTACLE_BYTES];
     if (cluster_obstacle(c, obstacle)) {
@@ -121,7 +179,7 @@ static void append_next(struct call *c, const struct cluster_view *view,
     buffer_append_u8(out, 0);
 }
 
-static void list(struct call *c, const struct cluster_view *view, const struct cluster_nodes *lost)
+static void list(struct call *c, const struct cluster_view *view, const struct cluster_lost *lost)
 {
     BUFFER_AUTO struct buffer next = {0};
     unsigned counts[CLUSTER_LOSS_ALL + 1] = {0};
@@ -148,29 +206,39 @@ static void list(struct call *c, const struct cluster_view *view, const struct c
 
 static void force(struct call *c);
 
-/* Returns false after an error reply. */
-static bool may_force(struct call *c, const struct cluster_view *view,
-                      const struct cluster_nodes *lost)
+/* Returns the name of a lost node that may be alive, or NULL. */
+static const char *find_alive(const struct cluster_view *view, const struct cluster_lost *lost,
+                              unsigned from)
+{
+    for (unsigned i = from; i < lost->count; i++) {
+        enum cluster_reach how = cluster_look_how(view, lost->list[i]);
+        if (how == CLUSTER_ALIVE || how == CLUSTER_SUSPECT)
+            return cluster_look_name(view, lost->list[i]);
+    }
+    return NULL;
+}
+
+/* Counts r->partitions. Returns false after an error reply. */
+static bool may_force(struct call *c, const struct cluster_view *view, struct rebuild *r)
 {
     BUFFER_AUTO struct buffer next = {0};
     unsigned counts[CLUSTER_LOSS_ALL + 1] = {0};
-    for (unsigned i = 0; i < lost->count; i++) {
-        enum cluster_reach how = cluster_look_how(view, lost->list[i]);
-        if (how != CLUSTER_ALIVE && how != CLUSTER_SUSPECT)
-            continue;
+    const char *alive = find_alive(view, &r->lost, 0);
+    if (alive != NULL) {
         reply_error(c,
                     "ERR node %s is alive, or died only seconds ago: stop it, and try again when "
                     "CLUSTER STATUS shows it as dead",
-                    cluster_look_name(view, lost->list[i]));
+                    alive);
         return false;
     }
     if (!cluster_changeable(c))
         return false;
     struct cluster_facts facts = cluster_look_facts(c);
-    count_losses(&facts, lost, counts);
-    if (counts[CLUSTER_LOSS_ALL] == 0 && counts[CLUSTER_LOSS_UNTOUCHED] < cluster_view_places(view))
+    count_losses(&facts, &r->lost, counts);
+    r->partitions = cluster_view_places(view) - counts[CLUSTER_LOSS_UNTOUCHED];
+    if (counts[CLUSTER_LOSS_ALL] == 0 && (r->partitions > 0 || r->resumes))
         return true;
-    append_next(c, view, lost, counts, &next);
+    append_next(c, view, &r->lost, counts, &next);
     reply_error(c, "ERR nothing was changed: %s", (const char *)next.data);
     return false;
 }
@@ -189,7 +257,7 @@ static void stepped(struct call *c, const struct cluster_result *result)
  * log records that it supports the feature; if its older build returns, it finds the feature on and
  * exits. Returns false after an error reply if a live member needs an upgrade. */
 static bool feature_step(struct call *c, const struct cluster_view *view,
-                         const struct cluster_nodes *lost, struct cluster_command *ret_command)
+                         const struct cluster_lost *lost, struct cluster_command *ret_command)
 {
     unsigned count;
     const struct cluster_member *members = cluster_state_members(view->state, &count);
@@ -200,7 +268,7 @@ static bool feature_step(struct call *c, const struct cluster_view *view,
         const struct ring_member *at = ring_map_member(cluster_state_map(view->state), m->id);
         if (m->features & FEATURE)
             continue;
-        if (!cluster_nodes_has(lost, m->id) &&
+        if (!cluster_lost_has(lost, m->id) &&
             (at->state != RING_REMOVING || cluster_look_how(view, m->id) == CLUSTER_ALIVE)) {
             reply_error(c, "ERR node %s does not know feature %u: upgrade it first", m->name,
                         WIRE_FEATURE_REBUILD);
@@ -220,16 +288,6 @@ static bool feature_step(struct call *c, const struct cluster_view *view,
     return true;
 }
 
-static void begun(struct call *c, const struct cluster_result *result)
-{
-    char text[128];
-    snprintf(
-        text, sizeof(text),
-        "OK: %u %s being rebuilt, and the lost nodes removed: CLUSTER MOVES shows the progress",
-        COUNTED((unsigned)result->value, "partition is", "partitions are"));
-    reply_status(c, text);
-}
-
 /* The result's storage is `bytes`. Places beyond CLUSTER_PLACES_MAX stay stalled, and the status
  * asks for another rebuild. */
 static struct cluster_places stalled_places(struct call *c, struct buffer *bytes)
@@ -243,30 +301,113 @@ static struct cluster_places stalled_places(struct call *c, struct buffer *bytes
     return places;
 }
 
-static void force(struct call *c)
+/* Once a voter is declared dead, its vote goes to another member, which must not be a lost one. So
+ * the voters belong to the last batches. */
+static void put_voters_last(const struct cluster_view *view, struct cluster_lost *lost)
+{
+    uint64_t epoch;
+    const struct ring_set *voters = cluster_state_voters(view->state, &epoch);
+    for (unsigned i = lost->count, end = lost->count; i-- > 0;) {
+        uint64_t node = lost->list[i];
+        if (ring_set_has_node(voters, node)) {
+            lost->list[i] = lost->list[--end];
+            lost->list[end] = node;
+        }
+    }
+}
+
+/* Advances r->next to a node that is not declared dead. Returns false if there is none. */
+static bool has_more(const struct cluster_view *view, struct rebuild *r)
+{
+    while (r->next < r->lost.count && is_declared(view, r->lost.list[r->next]))
+        r->next++;
+    return r->next < r->lost.count;
+}
+
+static cluster_step_fn declared;
+
+static void declare_batch(struct call *c, const struct cluster_view *view, struct rebuild *r)
 {
     BUFFER_AUTO struct buffer bytes = {0};
     struct cluster_command command = {.code = CLUSTER_REBUILD};
-    struct cluster_nodes lost;
-    const struct cluster_view *view = cluster_look(c);
-    if (view == NULL || !parse(c, view, &lost) || !may_force(c, view, &lost))
-        return;
-    command.rebuild.lost = lost;
+    struct cluster_nodes *batch = &command.rebuild.lost;
+    while (batch->count < RING_REPLICAS_MAX && has_more(view, r))
+        batch->list[batch->count++] = r->lost.list[r->next++];
+    if (batch->count == 0) /* a stalled partition waits for a node that is being removed */
+        batch->list[batch->count++] = r->lost.list[0];
     command.rebuild.stalled = stalled_places(c, &bytes);
+    cluster_change_step(c, &command, declared, r, sizeof(*r));
+}
+
+static void reply_begun(struct call *c, const struct rebuild *r, unsigned partitions)
+{
+    char text[192];
+    int len = snprintf(
+        text, sizeof(text),
+        "OK: %u %s being rebuilt, and the lost nodes removed: CLUSTER MOVES shows the progress",
+        COUNTED(partitions, "partition is", "partitions are"));
+    if (r->unknown > 0)
+        snprintf(text + len, sizeof(text) - (size_t)len, ". Skipped %u %s of no current member",
+                 COUNTED(r->unknown, "name", "names"));
+    reply_status(c, text);
+}
+
+static void reply_unfinished(struct call *c, const char *why, const char *name)
+{
+    reply_error(c,
+                "ERR the rebuild has begun, but not for all nodes: %s%s. CLUSTER REBUILD lists the "
+                "others: name them to finish it",
+                why, name);
+}
+
+static void declared(struct call *c, int st, const struct cluster_result *result, void *state)
+{
+    char obstacle[CLUSTER_OBSTACLE_BYTES];
+    struct rebuild *r = state;
+    if (st < 0 || result->st < 0) {
+        if (r->batches == 0)
+            cluster_reply_refusal(c, st, result);
+        else
+            reply_unfinished(c, st < 0 ? "the cluster log has not answered" : result->why, "");
+        return;
+    }
+    r->batches++;
+    const struct cluster_view *view = cluster_look(c);
+    if (view == NULL)
+        return;
+    const char *alive = find_alive(view, &r->lost, r->next);
+    if (!has_more(view, r))
+        reply_begun(c, r, r->batches == 1 ? (unsigned)result->value : r->partitions);
+    else if (alive != NULL)
+        reply_unfinished(c, "a node is alive again: ", alive);
+    else if (cluster_obstacle(c, obstacle))
+        reply_unfinished(c, obstacle, "");
+    else
+        declare_batch(c, view, r);
+}
+
+static void force(struct call *c)
+{
+    struct cluster_command command;
+    struct rebuild r = {0};
+    const struct cluster_view *view = cluster_look(c);
+    if (view == NULL || !parse(c, view, &r) || !may_force(c, view, &r))
+        return;
+    put_voters_last(view, &r.lost);
     if (cluster_state_features(view->state) & FEATURE)
-        cluster_change(c, &command, begun);
-    else if (feature_step(c, view, &lost, &command))
+        declare_batch(c, view, &r);
+    else if (feature_step(c, view, &r.lost, &command))
         cluster_change_judged(c, &command, stepped);
 }
 
 void cmd_cluster_rebuild(struct call *c)
 {
-    struct cluster_nodes lost;
     if (is_forced(c)) {
         force(c);
         return;
     }
+    struct rebuild r = {0};
     const struct cluster_view *view = cluster_look(c);
-    if (view != NULL && parse(c, view, &lost))
-        list(c, view, &lost);
+    if (view != NULL && parse(c, view, &r))
+        list(c, view, &r.lost);
 }

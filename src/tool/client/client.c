@@ -7,8 +7,6 @@
 #include "base/mem.h"
 #include "client/fields.h"
 
-#define WORDS_MAX 12
-
 bool client_error_is(const struct resp_reply *reply, const char *code)
 {
     size_t len = strlen(code);
@@ -63,8 +61,7 @@ static int exchange(struct client *client, size_t argc, const struct slice *argv
 static int exchange_words(struct client *client, size_t argc, const char *const *words,
                           struct failure *failure, struct resp_reply *ret_reply)
 {
-    struct slice argv[WORDS_MAX];
-    CHECK(argc <= WORDS_MAX);
+    MEM_AUTO struct slice *argv = mem_alloc(argc * sizeof(*argv));
     for (size_t i = 0; i < argc; i++)
         argv[i] = slice_str(words[i]);
     return exchange(client, argc, argv, failure, ret_reply);

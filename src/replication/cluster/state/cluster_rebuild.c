@@ -1,6 +1,7 @@
 /* The cluster log's part of a rebuild: steps 1 and 3 of cluster_rebuild.h. */
 #include "cluster/state/cluster_rebuild.h"
 
+#include "base/check.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/state/cluster_private.h"
@@ -10,13 +11,30 @@
 
 /* --- what is lost --- */
 
-static bool is_dead(const struct cluster_state *s, const struct cluster_nodes *lost, uint64_t node)
+bool cluster_lost_has(const struct cluster_lost *lost, uint64_t node)
 {
-    const struct ring_member *m = ring_map_member(s->map, node);
-    return cluster_nodes_has(lost, node) || (m != NULL && m->state == RING_REMOVING);
+    for (unsigned i = 0; i < lost->count; i++) {
+        if (lost->list[i] == node)
+            return true;
+    }
+    return false;
 }
 
-static unsigned count_dead(const struct cluster_state *s, const struct cluster_nodes *lost,
+void cluster_lost_add(struct cluster_lost *lost, uint64_t node)
+{
+    if (cluster_lost_has(lost, node))
+        return;
+    CHECK(lost->count < RING_MEMBERS_MAX);
+    lost->list[lost->count++] = node;
+}
+
+static bool is_dead(const struct cluster_state *s, const struct cluster_lost *lost, uint64_t node)
+{
+    const struct ring_member *m = ring_map_member(s->map, node);
+    return cluster_lost_has(lost, node) || (m != NULL && m->state == RING_REMOVING);
+}
+
+static unsigned count_dead(const struct cluster_state *s, const struct cluster_lost *lost,
                            const struct ring_set *set)
 {
     unsigned dead = 0;
@@ -25,7 +43,7 @@ static unsigned count_dead(const struct cluster_state *s, const struct cluster_n
     return dead;
 }
 
-static bool keeps_majority(const struct cluster_state *s, const struct cluster_nodes *lost,
+static bool keeps_majority(const struct cluster_state *s, const struct cluster_lost *lost,
                            const struct ring_set *set)
 {
     return 2 * count_dead(s, lost, set) < set->count;
@@ -33,7 +51,7 @@ static bool keeps_majority(const struct cluster_state *s, const struct cluster_n
 
 /* Counts the replicas that survive with their data. A wiped quorum replica catches up under the
  * same id, so its id does not show whether it has data. */
-static unsigned count_intact(const struct cluster_state *s, const struct cluster_nodes *lost,
+static unsigned count_intact(const struct cluster_state *s, const struct cluster_lost *lost,
                              unsigned layer, const struct ring_set *set)
 {
     unsigned intact = 0;
@@ -46,14 +64,14 @@ static unsigned count_intact(const struct cluster_state *s, const struct cluster
 }
 
 /* Whether a write may have been committed without any replica that still has its data. */
-static bool commits_alone(const struct cluster_state *s, const struct cluster_nodes *lost,
+static bool commits_alone(const struct cluster_state *s, const struct cluster_lost *lost,
                           unsigned layer, const struct ring_set *set)
 {
     return 2 * count_intact(s, lost, layer, set) < set->count;
 }
 
 /* If a node is already in `set`, its newer replica is kept. Returns false if the set is full. */
-static bool add_survivors(const struct cluster_state *s, const struct cluster_nodes *lost,
+static bool add_survivors(const struct cluster_state *s, const struct cluster_lost *lost,
                           const struct ring_set *from, struct ring_set *set)
 {
     for (unsigned i = 0; i < from->count; i++) {
@@ -73,7 +91,7 @@ static bool add_survivors(const struct cluster_state *s, const struct cluster_no
 
 /* Returns false if the survivors don't fit into a set. In CLEANUP a leaving strong replica is
  * destroyed at once, but a leaving quorum replica stays until the stage ends. */
-static bool find_survivors(const struct cluster_state *s, const struct cluster_nodes *lost,
+static bool find_survivors(const struct cluster_state *s, const struct cluster_lost *lost,
                            unsigned layer, const struct ring_row *row,
                            struct ring_set *ret_survivors)
 {
@@ -85,7 +103,7 @@ static bool find_survivors(const struct cluster_state *s, const struct cluster_n
 }
 
 enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
-                                       const struct cluster_nodes *lost, unsigned layer,
+                                       const struct cluster_lost *lost, unsigned layer,
                                        const struct ring_row *row, bool stalled,
                                        struct ring_set *ret_survivors)
 {
@@ -125,7 +143,7 @@ static void begin_rebuild(struct cluster_state *s, unsigned layer, unsigned part
     ring_map_rebuild(s->map, layer, partition, survivors, &fenced);
 }
 
-static void drop_dead(struct cluster_state *s, const struct cluster_nodes *lost, unsigned layer,
+static void drop_dead(struct cluster_state *s, const struct cluster_lost *lost, unsigned layer,
                       unsigned partition)
 {
     const struct ring_row *row = ring_map_row(s->map, layer, partition);
@@ -136,7 +154,8 @@ static void drop_dead(struct cluster_state *s, const struct cluster_nodes *lost,
 }
 
 static enum cluster_loss loss_by(const struct cluster_state *s, const struct cluster_rebuild *c,
-                                 unsigned layer, unsigned partition, struct ring_set *ret_survivors)
+                                 const struct cluster_lost *lost, unsigned layer,
+                                 unsigned partition, struct ring_set *ret_survivors)
 {
     struct cluster_places places = c->stalled;
     struct cluster_nodes unused;
@@ -144,20 +163,19 @@ static enum cluster_loss loss_by(const struct cluster_state *s, const struct clu
     bool stalled = false;
     while (!stalled && cluster_places_next(&places, &place, &unused))
         stalled = place == slot_place(layer, partition, ring_map_partitions(s->map));
-    return cluster_rebuild_loss(s, &c->lost, layer, ring_map_row(s->map, layer, partition), stalled,
+    return cluster_rebuild_loss(s, lost, layer, ring_map_row(s->map, layer, partition), stalled,
                                 ret_survivors);
 }
 
 static int check_rows(const struct cluster_state *s, const struct cluster_rebuild *c,
-                      struct cluster_result *result)
+                      const struct cluster_lost *lost, struct cluster_result *result)
 {
-    const struct cluster_nodes *lost = &c->lost;
     unsigned partitions = ring_map_partitions(s->map);
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
         for (unsigned i = 0; i < partitions; i++) {
             struct ring_set survivors;
             const struct ring_row *row = ring_map_row(s->map, layer, i);
-            enum cluster_loss loss = loss_by(s, c, layer, i, &survivors);
+            enum cluster_loss loss = loss_by(s, c, lost, layer, i, &survivors);
             if (loss == CLUSTER_LOSS_ALL)
                 return cluster_refuse(result, ST_DENIED,
                                       "no replica of partition %u survives: give it up with "
@@ -174,13 +192,12 @@ static int check_rows(const struct cluster_state *s, const struct cluster_rebuil
 }
 
 static int check_rebuild(const struct cluster_state *s, const struct cluster_rebuild *c,
-                         struct cluster_result *result)
+                         const struct cluster_lost *lost, struct cluster_result *result)
 {
-    const struct cluster_nodes *lost = &c->lost;
     struct ring_member m;
     if (!(s->features >> WIRE_FEATURE_REBUILD & 1))
         return cluster_refuse(result, ST_VERSION, "feature %u is not on", WIRE_FEATURE_REBUILD);
-    if (!cluster_nodes_differ(lost))
+    if (!cluster_nodes_differ(&c->lost))
         return cluster_refuse(result, ST_INVALID, "name each lost node once");
     for (unsigned i = 0; i < lost->count; i++) {
         int st = cluster_look_member(s, lost->list[i], 0, result, &m);
@@ -191,13 +208,16 @@ static int check_rebuild(const struct cluster_state *s, const struct cluster_reb
         return cluster_refuse(result, ST_DENIED,
                               "without these nodes the cluster log has no majority: found-anew "
                               "bootstraps a new cluster from one node's data");
-    return check_rows(s, c, result);
+    return check_rows(s, c, lost, result);
 }
 
 int cluster_do_rebuild(struct cluster_state *s, const struct cluster_rebuild *c,
                        struct cluster_result *result)
 {
-    int st = check_rebuild(s, c, result);
+    struct cluster_lost lost = {0};
+    for (unsigned i = 0; i < c->lost.count; i++)
+        cluster_lost_add(&lost, c->lost.list[i]);
+    int st = check_rebuild(s, c, &lost, result);
     if (st != 0)
         return st;
     cluster_begin(s);
@@ -210,10 +230,10 @@ int cluster_do_rebuild(struct cluster_state *s, const struct cluster_rebuild *c,
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
         for (unsigned i = 0; i < ring_map_partitions(s->map); i++) {
             struct ring_set survivors;
-            if (loss_by(s, c, layer, i, &survivors) == CLUSTER_LOSS_UNTOUCHED)
+            if (loss_by(s, c, &lost, layer, i, &survivors) == CLUSTER_LOSS_UNTOUCHED)
                 continue;
             if (cluster_state_is_quorum(s, layer))
-                drop_dead(s, &c->lost, layer, i);
+                drop_dead(s, &lost, layer, i);
             else
                 begin_rebuild(s, layer, i, &survivors);
             result->value++;

@@ -23,6 +23,8 @@
  * starts over with new ids; so does the report of a survivor whose replica is damaged, empty or
  * missing in step 4. Unless that was the best one, the rebuild goes on without it: its node may be
  * unable to store a replica, and the group must not need its vote.
+ * One CLUSTER_REBUILD names up to RING_REPLICAS_MAX nodes, so more are declared by several. Until
+ * the last of these, a partition may wait for a survivor that is lost; it serves nothing meanwhile.
  * If no survivor has data, the row stays in RING_REBUILD until CLUSTER_RENEW gives it up.
  *
  * Guarantees
@@ -38,6 +40,15 @@
 
 #include "cluster/state/cluster_state.h"
 
+/* Any number of lost nodes, each once. */
+struct cluster_lost {
+    unsigned count;
+    uint64_t list[RING_MEMBERS_MAX];
+};
+
+bool cluster_lost_has(const struct cluster_lost *lost, uint64_t node);
+void cluster_lost_add(struct cluster_lost *lost, uint64_t node); /* unless it is there already */
+
 /* What a rebuild means for one partition, from best to worst. */
 enum cluster_loss {
     CLUSTER_LOSS_UNTOUCHED, /* it keeps a majority, and is not rebuilt */
@@ -52,6 +63,6 @@ enum cluster_loss {
 /* Assesses the partition without the `lost` nodes and those already declared dead. *ret_survivors
  * gets the remaining replicas, with the ids that they have on disk. */
 enum cluster_loss cluster_rebuild_loss(const struct cluster_state *s,
-                                       const struct cluster_nodes *lost, unsigned layer,
+                                       const struct cluster_lost *lost, unsigned layer,
                                        const struct ring_row *row, bool stalled,
                                        struct ring_set *ret_survivors);

@@ -330,7 +330,7 @@ static void step_rebuild(const struct cluster_facts *f, struct cluster_health *h
 {
     if (h->tally.without_majority + h->tally.without_leader == 0 || !cluster_log_acks(f, 0))
         return;
-    struct cluster_nodes lost = cluster_outlook_unreachable(f);
+    struct cluster_lost lost = cluster_outlook_unreachable(f);
     unsigned count = cluster_outlook_count(f, &lost);
     if (count > 0)
         set_command(add_step(h, 0,

@@ -62,16 +62,16 @@ struct cluster_stalls cluster_outlook_stalls(const struct cluster_facts *f, uint
     return stalls;
 }
 
-struct cluster_nodes cluster_outlook_unreachable(const struct cluster_facts *f)
+struct cluster_lost cluster_outlook_unreachable(const struct cluster_facts *f)
 {
-    struct cluster_nodes nodes = {0};
+    struct cluster_lost nodes = {0};
     unsigned count;
     MEM_AUTO const struct ring_member **members = cluster_look_sorted(f->view->state, &count);
-    for (unsigned i = 0; i < count && nodes.count < RING_REPLICAS_MAX; i++) {
+    for (unsigned i = 0; i < count; i++) {
         uint64_t id = members[i]->id;
         if (cluster_look_how(f->view, id) != CLUSTER_ALIVE &&
             (members[i]->state != RING_REMOVING || cluster_outlook_stalls(f, id).count > 0))
-            nodes.list[nodes.count++] = id;
+            cluster_lost_add(&nodes, id);
     }
     return nodes;
 }
@@ -95,7 +95,7 @@ static bool default_writes_survive(const struct cluster_state *s, unsigned layer
 }
 
 enum cluster_loss cluster_outlook_loss(const struct cluster_facts *f,
-                                       const struct cluster_nodes *lost, unsigned place,
+                                       const struct cluster_lost *lost, unsigned place,
                                        struct ring_set *ret_survivors)
 {
     const struct cluster_state *s = f->view->state;
@@ -112,7 +112,7 @@ enum cluster_loss cluster_outlook_loss(const struct cluster_facts *f,
     return loss;
 }
 
-unsigned cluster_outlook_count(const struct cluster_facts *f, const struct cluster_nodes *lost)
+unsigned cluster_outlook_count(const struct cluster_facts *f, const struct cluster_lost *lost)
 {
     unsigned count = 0;
     for (unsigned place = 0; place < cluster_view_places(f->view); place++) {

@@ -19,13 +19,13 @@ struct cluster_stalls {
 /* The stalled partitions that wait for this unreachable node; 0: for any. */
 struct cluster_stalls cluster_outlook_stalls(const struct cluster_facts *f, uint64_t node);
 
-/* Returns the first RING_REPLICAS_MAX unreachable members, by name. A member that is already
- * declared dead is listed only if a stalled partition waits for it. */
-struct cluster_nodes cluster_outlook_unreachable(const struct cluster_facts *f);
+/* Returns all unreachable members, by name. A member that is already declared dead is listed
+ * only if a stalled partition waits for it. */
+struct cluster_lost cluster_outlook_unreachable(const struct cluster_facts *f);
 
 /* As cluster_rebuild_loss(), for any place. */
 enum cluster_loss cluster_outlook_loss(const struct cluster_facts *f,
-                                       const struct cluster_nodes *lost, unsigned place,
+                                       const struct cluster_lost *lost, unsigned place,
                                        struct ring_set *ret_survivors);
 /* How many partitions would be rebuilt from a survivor, without those that may be electing. */
-unsigned cluster_outlook_count(const struct cluster_facts *f, const struct cluster_nodes *lost);
+unsigned cluster_outlook_count(const struct cluster_facts *f, const struct cluster_lost *lost);

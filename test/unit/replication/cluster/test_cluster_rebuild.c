@@ -91,8 +91,10 @@ static int rebuild(const char *lost)
 
 static enum cluster_loss loss(const char *lost)
 {
-    struct cluster_nodes list = nodes(lost);
+    struct cluster_lost list = {0};
     struct ring_set survivors;
+    for (; *lost != '\0'; lost++)
+        cluster_lost_add(&list, (uint64_t)(*lost - '0'));
     return cluster_rebuild_loss(s, &list, layer, row(), false, &survivors);
 }
 
