@@ -111,6 +111,29 @@ static void test_loss_beside_many_deaths_kills_no_survivor(void **state)
         seen_us(seed, 30, 10, 20 * (uint32_t)seed);
 }
 
+/* Each refutation answers one suspicion, so roll calls add none beyond those of failed probes. */
+static void test_loss_alone_gets_no_verdicts(void **state)
+{
+    struct member_limits limits = member_limits_default();
+    struct world *w = world_new(1);
+    struct member_world *mw = member_world_new(w, 30, &limits);
+    uint64_t refutations = 0, probes_failed = 0;
+    for (unsigned i = 1; i <= 30; i++)
+        member_world_start(mw, i);
+    assert_true(world_run_until(w, world_now_us(w) + 90 * SECOND_US));
+    member_world_net(mw)->loss_permille = 400;
+    assert_true(world_run_until(w, world_now_us(w) + 200 * SECOND_US));
+    for (unsigned i = 1; i <= 30; i++) {
+        struct member_status s;
+        member_status(member_world_core(mw, i), &s);
+        refutations += s.refutations;
+        probes_failed += s.probes_failed;
+    }
+    assert_in_range(refutations, 100, probes_failed);
+    member_world_free(mw);
+    world_free(w);
+}
+
 static void count_majority_death(void *ctx, unsigned at, const struct member *m)
 {
     *(unsigned *)ctx += at > 5 && m->id > 5 && m->state == MEMBER_DEAD;
@@ -147,6 +170,7 @@ int main(void)
         cmocka_unit_test(test_same_seed_same_history),
         cmocka_unit_test(test_many_deaths_are_seen_as_soon_as_one),
         cmocka_unit_test(test_loss_beside_many_deaths_kills_no_survivor),
+        cmocka_unit_test(test_loss_alone_gets_no_verdicts),
         cmocka_unit_test(test_a_returning_zone_kills_no_other_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
