@@ -3,7 +3,7 @@
 The language is that of recipes.py, with these additions:
 
     @cluster            the replies have their kinds only on a member
-    @plain              the commands end or take over their connection, so they are not sent inside MULTI or a script
+    @plain              the commands end or take over their connection, so `states` does not send them inside MULTI or a script
     @last               also marks what may change the node's role, or what other recipes rely on
     $got                the first reply of this run of the recipe; of BACKUP BEGIN, its id
 
@@ -111,6 +111,8 @@ list SCRIPT EXISTS $sha
 
 list {SUBSCRIBE,PSUBSCRIBE,SSUBSCRIBE} $t
 list {UNSUBSCRIBE,PUNSUBSCRIBE,SUNSUBSCRIBE} $t
+
+list {UNSUBSCRIBE,PUNSUBSCRIBE,SUNSUBSCRIBE}
 
 int {PUBLISH,SPUBLISH} $t x | list PUBSUB {CHANNELS,SHARDCHANNELS} | int PUBSUB NUMPAT | list PUBSUB {NUMSUB,SHARDNUMSUB} $t
 
@@ -268,11 +270,14 @@ class Data(recipes.Data):
             commands = wrap(self.request(form, i))
             conn.send_raw(b"".join(commands))
             replies = [conn.raw_reply() for _ in commands]
-            got = parse(replies[-1], 0)[0]
-            if isinstance(got, list) and got[:1] == [b"id"]:
-                got = got[1]
-            self.got.setdefault(i, got if isinstance(got, (int, bytes)) and not isinstance(got, ErrorReply) else None)
+            self.note(i, parse(replies[-1], 0)[0])
             yield form, replies
+
+    def note(self, i, got):
+        """Keeps the first reply of run i for $got."""
+        if isinstance(got, list) and got[:1] == [b"id"]:
+            got = got[1]
+        self.got.setdefault(i, got if isinstance(got, (int, bytes)) and not isinstance(got, ErrorReply) else None)
 
 
 def create_shared(conn, is_cluster):

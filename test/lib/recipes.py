@@ -405,10 +405,14 @@ class Data:
 
 def create_shared(conn, is_cluster):
     """The keyspaces and scripts that recipes name."""
+    create_keyspaces(conn, is_cluster)
+    load_scripts(conn)
+
+
+def create_keyspaces(conn, is_cluster):
     for name, options in KEYSPACES.items():
         if is_cluster or "quorum" not in options:
             conn.must("KEYSPACE", "CREATE", name, *options)
-    load_scripts(conn)
 
 
 def load_scripts(conn):

@@ -52,6 +52,7 @@ static bool take_replies(struct gather *g)
     uint64_t start = s->reply.written;
     s->reply.exceeded |= g->home.exceeded;
     bool muted = s->reply.muted;
+    enum reply_mode mode = s->reply_mode;
     for (; g->taken < count; g->taken++) {
         const struct gather_command *command = &commands[g->taken];
         s->reply.muted = command->muted;
@@ -61,6 +62,8 @@ static bool take_replies(struct gather *g)
             break;
     }
     s->reply.muted = muted;
+    if (unlikely(s->reply_mode != mode)) /* by CLIENT REPLY in an EXEC, which ends its gather */
+        dispatch_muted(s);
     if (unlikely(s->budget.active ||
                  reply_pending(&s->reply) > g->front->node->large.budget.small_bytes)) {
         s->budget.granted &= s->reply.written == start;

@@ -367,13 +367,8 @@ static void exec_one(struct call *c, struct queued *q)
     struct call sub = call_of(c, q);
     show(c->session, q);
     limit_output(c);
-    bool spaces = (q->command->flags & CMD_KEYSPACES) != 0;
-    if (spaces) /* the keyspace map has its own log records */
-        shard_atomic_end(c->shard);
     struct reply_mark mark = reply_mark(c->reply);
     timing_run(&sub);
-    if (spaces)
-        shard_atomic_begin(c->shard);
     if (unlikely(c->notices != NULL)) /* keeps events in order with EXEC's messages */
         notices_send(f, c->notices, c->shard->turn);
     if (unlikely(sub.status == ST_COLD)) { /* multi_keys() missed one of the command's rows */
@@ -565,8 +560,14 @@ void cmd_exec(struct call *c)
     reply_array(c, (uint64_t)m->count);
     shard_atomic_begin(c->shard);
     c->script->rehearsed = buffers;
-    for (int i = 0; i < m->count; i++)
+    for (int i = 0; i < m->count; i++) {
+        bool spaces = (m->queue[i].command->flags & CMD_KEYSPACES) != 0;
+        if (spaces) /* the keyspace map and the libraries have their own log records */
+            shard_atomic_end(c->shard);
         exec_one(c, &m->queue[i]);
+        if (spaces)
+            shard_atomic_begin(c->shard);
+    }
     c->script->rehearsed = false;
     timing_end(c->front);
     shard_atomic_end(c->shard);
