@@ -28,6 +28,7 @@
 #include "sim/cluster/cluster_late.h"
 #include "sim/cluster/cluster_rows.h"
 #include "sim/cluster/cluster_scrubs.h"
+#include "sim/node/cluster_clearing.h"
 #include "sim/node/cluster_damage.h"
 #include "sim/node/cluster_hang.h"
 #include "sim/world/kv_machine.h"
@@ -543,7 +544,7 @@ static bool finished(void *run)
         cluster_sim_note(&r->sim);
         world_fail(r->sim.world, "liveness", "too long after healing: %s", why);
     }
-    return why == NULL;
+    return why == NULL && cluster_clearing_over(&r->sim, r->deadline_us);
 }
 
 static void check_history(struct run *r)

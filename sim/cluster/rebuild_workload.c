@@ -24,6 +24,7 @@
 #include "ring/slot.h"
 #include "sim/cluster/cluster_callers.h"
 #include "sim/cluster/cluster_rows.h"
+#include "sim/node/cluster_clearing.h"
 #include "sim/node/reshard_watch.h"
 #include "sim/world/faults.h"
 #include "wire/version.h"
@@ -422,7 +423,7 @@ static bool finished(void *run)
         cluster_sim_note(&r->sim);
         world_fail(r->sim.world, "liveness", "too long after healing: %s", why);
     }
-    return why == NULL;
+    return why == NULL && cluster_clearing_over(&r->sim, r->deadline_us);
 }
 
 static void end(void *run, struct workload_counts *ret_counts)

@@ -69,6 +69,8 @@ struct cluster_host { /* one life of a process */
     struct list_head conns; /* sim/node/cluster_conn.h */
     /* sim/node/cluster_watch.h: epochs of the members of groups that it leads, 0: it does not */
     uint64_t led[CLUSTER_SIM_PARTITIONS], watched_lsn;
+    /* sim/node/cluster_clearing.h: the index of each vacant place at the last turn, else 0 */
+    uint64_t vacant_index[CLUSTER_SIM_PARTITIONS];
     struct cluster_holds holds;
 };
 
@@ -110,7 +112,12 @@ struct cluster_sim {
     struct prng prng;
     struct process *p[CLUSTER_SIM_NODES + 1];
     struct world_event tick;
-    uint64_t watched; /* sim/node/cluster_watch.h: the newest epoch looked at */
+    uint64_t watched;         /* sim/node/cluster_watch.h: the newest epoch looked at */
+    struct cluster_sim_past { /* sim/node/cluster_clearing.h: of each partition */
+        struct ring_set owners;
+        bool forked; /* rebuilt or renewed, so indexes of former replicas mean nothing */
+        bool left_out[CLUSTER_SIM_NODES + 1]; /* of a rebuild, and taken for dead since */
+    } past[CLUSTER_SIM_PARTITIONS];
     /* durable, of each node */
     uint64_t cluster[CLUSTER_SIM_NODES + 1];
     struct buffer promised[CLUSTER_SIM_NODES + 1];

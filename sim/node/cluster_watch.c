@@ -2,6 +2,8 @@
 
 #include <inttypes.h>
 
+#include "sim/node/cluster_clearing.h"
+
 /* --- moves --- */
 
 static bool holds(const struct group *g, const struct ring_set *owners)
@@ -60,6 +62,7 @@ void cluster_watch_view(struct cluster_sim *s, const struct cluster_view *view)
                        ", and its group does not have these members yet",
                        p, row->epoch);
     }
+    cluster_clearing_state(s, state);
     s->watched = cluster_state_epoch(state);
 }
 
@@ -69,6 +72,7 @@ void cluster_watch_turn(struct cluster_host *h)
 {
     struct env *env = process_env(h->p);
     uint64_t end_lsn = env->ops->log_end_lsn(env);
+    cluster_clearing_turn(h);
     if (end_lsn == h->watched_lsn)
         return; /* nobody's members have changed, and nobody leads who did not */
     h->watched_lsn = end_lsn;

@@ -1,6 +1,7 @@
 /* Commands on whole keyspaces of a cluster. They return the rows of all partitions, and judge
  * expiry by the time in each partition's log. */
 #include "command/front_state.h"
+#include "group/group_heal.h"
 #include "obedient_log.h"
 #include "store/engine_private.h"
 
@@ -105,6 +106,49 @@ static void test_expiry_is_agreed(void **state)
         client_free(c);
         rig_end(&rig);
     }
+}
+
+/* A scan waits for the ordered index. Meanwhile its node loses the replica and clears the rows. */
+static void test_scan_outlives_its_replica(void **state)
+{
+    rig_start(&rig, 8, 4, 3);
+    rig_leaders(&rig);
+    struct client *c = client_connect(&rig, 4);
+    for (unsigned k = 0; k < 3 * ENGINE_ORDER_ROWS; k += 100) {
+        BUFFER_AUTO struct buffer line = {0};
+        buffer_printf(&line, "MSET");
+        for (unsigned i = k; i < k + 100; i++)
+            buffer_printf(&line, " {t}%u v", i);
+        buffer_append_u8(&line, 0);
+        client_expect(c, (const char *)line.data, "+OK\r\n");
+    }
+    uint16_t partition = key_make(slice_str("{t}"), 1, PARTITIONS, 5).partition;
+    unsigned leader = leader_of(&rig, partition);
+    struct host *h = host_of(&rig, leader);
+    struct list_head held;
+    list_init(&held);
+    process_slow(rig.p[leader], 1000, world_now_us(rig.world) + 100000);
+    client_ask(c, "PING", 7);
+    buffer_clear(&c->out);
+    client_send(c, "DBSIZE\r\n", 8);
+    for (unsigned n = 0; n < 1000 && list_empty(&h->on.engine->scans_waiting); n++)
+        rig_run(&rig, 100);
+    assert_false(list_empty(&h->on.engine->scans_waiting));
+    list_splice_back(&held, &h->on.engine->scans_waiting);
+    assert_int_equal(groups_destroy(h->on.groups, partition), 0);
+    for (unsigned n = 0; n < 1000 && groups_has_leftovers(h->on.groups, partition); n++) {
+        groups_clear_vacant(h->on.groups, partition);
+        rig_run(&rig, 1000);
+    }
+    assert_false(groups_has_leftovers(h->on.groups, partition));
+    rig_run(&rig, 20000);
+    list_splice_back(&h->on.engine->scans_waiting, &held);
+    process_ready(rig.p[leader]);
+    rig_run(&rig, 4000000);
+    buffer_append_u8(&c->out, 0);
+    assert_string_equal((const char *)c->out.data, ":3000\r\n");
+    client_free(c);
+    rig_end(&rig);
 }
 
 /* Returns a client of the node without replicas. */
@@ -262,6 +306,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_whole),
+        cmocka_unit_test(test_scan_outlives_its_replica),
         cmocka_unit_test(test_expiry_is_agreed),
         cmocka_unit_test(test_random_key),
         cmocka_unit_test(test_scan_over_dead_rows),

@@ -1,4 +1,4 @@
-/* What cluster/driver/cluster_heal.h, and readers of rows, need of a shard's replicas. */
+/* What healing, clearing (cluster/driver) and readers of rows need of a shard's replicas. */
 #pragma once
 
 #include "group/group.h"
@@ -17,5 +17,9 @@ void group_repair_begin(struct group *g, uint64_t donor, uint64_t donor_node);
 /* Whether it is being repaired, or still applies the entries that came meanwhile. */
 bool group_repairing(const struct group *g);
 
-/* Begins to clear a place whose rows are damaged, unless a replica is there or is still ending. */
-void groups_clear_vacant(struct groups *gs, uint32_t place);
+/* Whether the place has no Raft replica, but rows that one has left. The rows of a standalone node
+ * that no replica has adopted don't count. */
+bool groups_has_leftovers(const struct groups *gs, uint32_t place);
+/* Begins to clear a place, and returns whether it did. It does not while a replica is there or is
+ * still ending, nor while another step is under way. */
+bool groups_clear_vacant(struct groups *gs, uint32_t place);

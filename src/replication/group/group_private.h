@@ -187,11 +187,12 @@ struct groups_peer {
     struct list_node link; /* in groups.peers_full */
 };
 
-/* Partitions whose rows of a former replica go before a new one begins. */
+/* Places whose rows are cleared in one step. */
 struct groups_clears {
     struct engine_install *install; /* they are going; else they are being collected */
     uint16_t *list;                 /* ascending once they go */
-    size_t count, cap;
+    size_t count;
+    bool *listed; /* by place; NULL: none has been yet */
 };
 
 struct groups {
@@ -323,6 +324,7 @@ bool groups_rewrite_idle(struct groups *gs);
 /* --- groups_clear.c --- */
 
 int groups_clear(struct groups *gs, uint16_t partition);          /* ST_AGAIN until it is empty */
+bool groups_clearing(const struct groups *gs, uint32_t place);    /* or about to */
 bool groups_damaged(const struct groups *gs, uint16_t partition); /* its present rows are */
 void groups_clears_turn(struct groups *gs);
 void groups_clears_free(struct groups *gs);

@@ -215,7 +215,8 @@ static int may_begin(struct groups *gs, uint32_t group, uint64_t id)
         return ST_EXISTS;
     if (id == groups_gone(gs, group) && !PLANTED(driver_replica_again))
         return ST_DENIED;
-    return groups_ending(gs, group) || groups_doomed(gs, group) != NULL ? ST_AGAIN : 0;
+    bool ends = groups_ending(gs, group) || groups_doomed(gs, group) != NULL;
+    return ends || groups_clearing(gs, group) ? ST_AGAIN : 0;
 }
 
 static int begin(struct groups *gs, uint32_t group, uint64_t id, const struct raft_config *config,

@@ -100,7 +100,7 @@ int groups_add(struct groups *gs, uint32_t group, uint64_t id, const struct raft
  * what was written, as if a snapshot of that had been installed, with `config` in force. Inside a
  * turn, and nothing is written to the partition without the group from now on. */
 int groups_adopt(struct groups *gs, uint32_t group, uint64_t id, const struct raft_config *config);
-/* Forgets the replica and its log; its rows stay until the next replica installs a snapshot. */
+/* Forgets the replica and its log; its rows stay until the place is cleared (group_heal.h). */
 int groups_destroy(struct groups *gs, uint32_t group);
 
 /* The last replica of the group that was destroyed here, 0: none. Of a group without a replica here

@@ -1,4 +1,5 @@
-/* What a former replica left behind goes before a new one begins in its partition.
+/* What a former replica left behind goes when its node has given the partition up
+ * (cluster/driver/cluster_vacant.c), and at the latest before a new replica begins there.
  *
  * All partitions that are asked about in one turn go in one step: a keyspace that takes the place
  * of a dropped one needs hundreds at once, and each step writes files, syncs them and walks through
@@ -50,39 +51,65 @@ static uint64_t actor_after(void *ctx, uint16_t partition)
 static void on_cleared(struct engine_install *install, int st)
 {
     struct groups *gs = engine_install_ctx(install);
-    for (size_t i = 0; st == 0 && i < gs->clears.count; i++)
-        quorums_cleared(gs, gs->clears.list[i]);
+    for (size_t i = 0; i < gs->clears.count; i++) {
+        gs->clears.listed[gs->clears.list[i]] = false;
+        if (st == 0)
+            quorums_cleared(gs, gs->clears.list[i]);
+    }
     engine_install_free(install);
     gs->clears.install = NULL;
     gs->clears.count = 0;
 }
 
-int groups_clear(struct groups *gs, uint16_t partition)
+bool groups_clearing(const struct groups *gs, uint32_t place)
+{
+    return gs->clears.listed != NULL && gs->clears.listed[place];
+}
+
+/* Returns false if the place is in the next step already, or if a step is under way. */
+static bool enlist(struct groups *gs, uint16_t place)
 {
     struct groups_clears *c = &gs->clears;
-    if (c->install != NULL && bsearch(&partition, c->list, c->count, sizeof(*c->list), compare))
+    if (c->install != NULL || groups_clearing(gs, place))
+        return false;
+    if (c->listed == NULL) {
+        c->listed = mem_zalloc(gs->shard->node->places * sizeof(*c->listed));
+        c->list = mem_alloc(gs->shard->node->places * sizeof(*c->list));
+    }
+    c->listed[place] = true;
+    c->list[c->count++] = place;
+    if (!gs->in_turn)
+        groups_timer(gs, gs->shard->now_us);
+    return true;
+}
+
+int groups_clear(struct groups *gs, uint16_t partition)
+{
+    if (groups_clearing(gs, partition))
         return ST_AGAIN; /* its rows in memory may still be going */
     if (!groups_damaged(gs, partition) &&
         (engine_partition(gs->shard->engine, partition)->index == 0 ||
          quorums_is_clear(gs, partition)))
         return 0;
-    if (c->install != NULL)
-        return ST_AGAIN;
-    if (c->count == c->cap) {
-        c->cap = c->cap > 0 ? 2 * c->cap : 16;
-        c->list = mem_realloc(c->list, c->cap * sizeof(*c->list));
-    }
-    c->list[c->count++] = partition;
-    if (!gs->in_turn)
-        groups_timer(gs, gs->shard->now_us);
+    enlist(gs, partition);
     return ST_AGAIN;
 }
 
-void groups_clear_vacant(struct groups *gs, uint32_t place)
+bool groups_has_leftovers(const struct groups *gs, uint32_t place)
 {
-    if (groups_find(gs, place) == NULL && quorums_find(gs, place) == NULL &&
-        groups_doomed(gs, place) == NULL && !groups_ending(gs, place))
-        groups_clear(gs, (uint16_t)place);
+    if (groups_find(gs, place) != NULL)
+        return false;
+    const struct engine_partition *p = engine_partition(gs->shard->engine, (uint16_t)place);
+    if (p->index == 0)
+        return p->undropped;
+    return p->actor == NODE_ACTOR_GROUP || groups_gone(gs, place) != 0;
+}
+
+bool groups_clear_vacant(struct groups *gs, uint32_t place)
+{
+    return groups_find(gs, place) == NULL && quorums_find(gs, place) == NULL &&
+           groups_doomed(gs, place) == NULL && !groups_ending(gs, place) &&
+           enlist(gs, (uint16_t)place);
 }
 
 void groups_clears_turn(struct groups *gs)
@@ -90,20 +117,15 @@ void groups_clears_turn(struct groups *gs)
     struct groups_clears *c = &gs->clears;
     const struct engine_install_options options = {
         .done = on_cleared, .index = index_after, .actor = actor_after, .ctx = gs};
-    size_t count = 0;
     if (c->install != NULL || c->count == 0)
         return;
     qsort(c->list, c->count, sizeof(*c->list), compare);
-    for (size_t i = 0; i < c->count; i++) { /* some may have been asked about twice */
-        if (count == 0 || c->list[count - 1] != c->list[i])
-            c->list[count++] = c->list[i];
-    }
-    c->count = count;
-    c->install = engine_install_clear(gs->shard->engine, c->list, count, &options);
+    c->install = engine_install_clear(gs->shard->engine, c->list, c->count, &options);
 }
 
 void groups_clears_free(struct groups *gs)
 {
     engine_install_free(gs->clears.install);
     free(gs->clears.list);
+    free(gs->clears.listed);
 }

@@ -59,6 +59,9 @@ struct engine_partition {
     uint64_t last_write_turn; /* the shard's, for gating reads behind a sync; not stored */
     uint32_t generation;      /* of ownership: prefix of all its rows */
     bool unknown;             /* engine_partition_lost(); not stored */
+    /* It was cleared, but a crash or a full disk has left its former rows in the tier. They are out
+     * of reach, and go with the next clearing or installation. Not stored. */
+    bool undropped;
     /* Whether a row has expired is judged by this time, and not by the clock; 0: by the clock. Of
      * replicated partitions, where all replicas must come to the same. Not stored. */
     uint64_t judge_ms;

@@ -133,6 +133,7 @@ int engine_image_create(struct engine *e, const struct engine_image_options *opt
     list_node_init(&image->link);
     list_node_init(&image->told);
     list_push_back(&e->images, &image->link);
+    engine_part(e, options->partition)->images++;
     if (options->unflushed) /* as a flush would leave them out that began at this moment */
         image->above.dropped = engine_drops_set(e);
     if (e->frozen_count == 0)
@@ -197,6 +198,7 @@ static void changed_end(struct engine_image *image)
 
 static void destroy(struct engine_image *image)
 {
+    engine_part(image->e, image->options.partition)->images--;
     changed_end(image);
     page_close(image);
     list_remove(&image->link);
@@ -222,6 +224,11 @@ void engine_image_free(struct engine_image *image)
     } else if (image != NULL) {
         destroy(image);
     }
+}
+
+bool engine_has_image(struct engine *e, uint16_t partition)
+{
+    return engine_part(e, partition)->images > 0;
 }
 
 int engine_image_status(const struct engine_image *image)

@@ -56,6 +56,8 @@ int engine_image_create(struct engine *e, const struct engine_image_options *opt
                         struct engine_image **ret_image);
 /* Also while a read is under way: its result is dropped. NULL is allowed. */
 void engine_image_free(struct engine_image *image);
+/* Whether the partition has an image. Clearing the partition would make that useless. */
+bool engine_has_image(struct engine *e, uint16_t partition);
 
 /* 0: it stands, and what was read last is there. ST_AGAIN: a flush or a read is under way. Else the
  * image is of no use: ST_CORRUPT when a row can't be read, ST_CLOSED when the partition's rows were

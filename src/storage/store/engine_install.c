@@ -40,7 +40,7 @@ struct engine_install {
     uint64_t rows, cursor;
     uint32_t highest[ENGINE_HALVES]; /* of clients' keyspaces among them */
     uint32_t crc;
-    bool headed, ended, notable;
+    bool headed, ended, notable, undropped;
 };
 
 /* --- the stream, on a worker --- */
@@ -260,7 +260,7 @@ static void finish_run(struct work *work)
         x->st = x->e->tier->ops->bulk_finish(x->bulk);
     x->bulk = NULL;
     if (x->st == 0)
-        drop_rows(x, true); /* nobody reads them any more */
+        x->undropped = drop_rows(x, true) != 0; /* nobody reads them any more */
 }
 
 /* Frozen rows of the partition are of its past: they and their watermark are not written. */
@@ -289,8 +289,10 @@ static void switch_partition(struct engine *e, const struct flush_watermark *w)
 static void switch_partitions(struct engine_install *x)
 {
     struct engine *e = x->e;
-    for (size_t i = 0; i < x->count; i++)
+    for (size_t i = 0; i < x->count; i++) {
         switch_partition(e, &x->parts[i]);
+        engine_part(e, x->parts[i].partition)->pub.undropped = x->undropped;
+    }
     for (unsigned i = 0; i < (PLANTED(nodes_unseen_at_install) ? 1 : ENGINE_HALVES); i++)
         engine_keyspace_tiered(e, x->highest[i]);
     engine_warm_outdated(e);

@@ -65,6 +65,16 @@ bool engine_partition_lost(struct engine *e, uint16_t partition)
     return true;
 }
 
+/* Damage hides the answer, and then healing clears the place. */
+static bool has_rows_before(struct engine *e, uint16_t partition, uint32_t generation)
+{
+    BUFFER_AUTO struct buffer start = {0}, end = {0};
+    uint32_t keyspace;
+    row_key_encode(&start, partition, 0, 0, slice_make(NULL, 0));
+    row_key_encode(&end, partition, generation, 0, slice_make(NULL, 0));
+    return first_row(e, buffer_slice(&start), buffer_slice(&end), 0, &partition, &keyspace) == 0;
+}
+
 static int load_watermarks(struct engine *e)
 {
     for (unsigned p = e->options.shard; p < e->used; p += e->options.shards) {
@@ -81,6 +91,8 @@ static int load_watermarks(struct engine *e)
         part->pub.actor = w.actor;
         part->pub.counter = w.counter;
         part->pub.stamp = w.stamp;
+        part->pub.undropped =
+            w.index == 0 && w.generation > 0 && has_rows_before(e, (uint16_t)p, w.generation);
         part->frozen_index = w.index;
         part->tier_rows = part->unread = true;
     }

@@ -73,6 +73,7 @@ enum engine_flaw {
 struct engine_part {
     struct engine_partition pub;
     uint64_t frozen_index; /* covered by the newest frozen generation */
+    unsigned images;       /* engine_has_image() */
     bool tier_rows;        /* the tier may have rows of it */
     bool unread;           /* ... from before the start, which the warm-up has not all seen */
     bool unread_events;    /* the warm-up passed over some in the keyspaces of nodes */

@@ -4,6 +4,7 @@
 #include "base/logger.h"
 #include "base/planted.h"
 #include "base/reader.h"
+#include "cluster/driver/cluster_vacant.h"
 #include "cluster/state/cluster_private.h"
 #include "cluster/status/cluster_health.h"
 #include "cluster/view/cluster_look.h"
@@ -391,7 +392,7 @@ static void step_damaged(struct cluster_shard *cs, unsigned place, const struct 
     if (!ring_set_has_node(&row->other, s->view->self) &&
         !ring_set_has_node(&row->owners, s->view->self)) {
         bool awaits_adoption = row->owners.count == 0 && place <= s->node->partitions;
-        if (!awaits_adoption && s->view->trust == CLUSTER_CONFIRMED)
+        if (!awaits_adoption && cluster_vacant_allowed(s))
             groups_clear_vacant(gs, place);
         return;
     }

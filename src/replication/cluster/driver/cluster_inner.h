@@ -18,8 +18,9 @@
  *   cluster_shard.c    replicas of data, moves (likewise)
  *   cluster_lead.c     who leads which partition (likewise)
  *   cluster_quorum.c   replicas of quorum keyspaces (likewise)
+ *   cluster_vacant.c   frees the partitions that have moved away (likewise)
  *
- * All of it but the last four runs on one shard's thread. */
+ * All of it but the last five runs on one shard's thread. */
 #pragma once
 
 #include "base/map.h"
@@ -240,6 +241,8 @@ struct cluster_shard {
     uint64_t lags_us;     /* what replicas lack is counted again then */
     uint64_t recovery_us; /* the next report of recoveries is due then */
     bool recovery_told;   /* the last one had notes */
+    uint64_t vacant_us;   /* no vacant place is cleared before then; 0: none was checked yet */
+    uint64_t return_us;   /* until then, partitions that return wait for a backup; 0: none has */
 
     uint64_t sampled_us, ran_us; /* when its CPU time was last read, and that time */
 };

@@ -5,7 +5,7 @@
  * members, all others empty, to be added by who leads. First owners do so even if the row moves
  * already when they hear of it: else nobody would ever lead. A partition that was written before
  * there was a cluster is adopted by its one first owner. Whoever is not named any more destroys
- * his.
+ * his. Its rows go later (cluster_vacant.c).
  *
  * A picture may be older than what was done by one before (after a crash): a replica with an id
  * that its state has not given yet is left alone, and an id that was destroyed here,
@@ -29,6 +29,7 @@
 #include "base/status.h"
 #include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
+#include "cluster/driver/cluster_vacant.h"
 #include "cluster/state/cluster_numbers.h"
 #include "cluster/state/cluster_setting.h"
 #include "group/quorums.h"
@@ -285,6 +286,8 @@ static void begin(struct cluster_shard *cs, unsigned partition, const struct rin
         propose_anew(cs, partition, row);
         return;
     }
+    if (!ring_set_has_node(&row->owners, view->self) && cluster_vacant_delays_return(cs, partition))
+        return;
     bool first = row->first && ring_set_replica(&row->owners, view->self) == own;
     if (first)
         set_of(&row->owners, RAFT_VOTER, &config);
@@ -488,6 +491,7 @@ static void look_at_all(struct cluster_shard *cs)
     cluster_sizes_measure(cs);
     cluster_lags_look(cs);
     cluster_recovery_look(cs);
+    cluster_vacant_look(cs);
     if (handed > 0)
         cs->lead_us = timing_next_us(s->now_us, LEAD_US);
     cs->looked_us = s->now_us;

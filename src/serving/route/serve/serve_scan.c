@@ -25,6 +25,8 @@ struct item_scan {
     unsigned db;
     uint64_t counted;
     bool counts;
+    bool grouped;        /* a Raft replica was here at the start, */
+    uint32_t generation; /* and its rows were of this generation */
     int st;
     struct replica_read shown; /* of a quorum keyspace: until what was seen may be shown */
 };
@@ -144,10 +146,21 @@ static bool scan_stale(const struct serve_item *i)
             cluster_state_dropped(i->batch->front->reach->view->state, incarnation));
 }
 
+static uint32_t generation_of(const struct serve_item *i)
+{
+    return engine_partition(i->batch->front->shard->engine, i->request.partition)->generation;
+}
+
+/* Whether the rows may have been cleared before the scan, or one of its pages, got to them. */
+static bool scan_outlived_rows(const struct serve_item *i)
+{
+    return (i->scan->grouped && serve_group(i) == NULL) || generation_of(i) != i->scan->generation;
+}
+
 static void scan_end(struct serve_item *i, int st)
 {
-    if (st != 0 && st != ST_LIMIT)
-        serve_end(i, SERVE_BUSY); /* the disk: here or elsewhere, once more */
+    if ((st != 0 && st != ST_LIMIT) || scan_outlived_rows(i))
+        serve_end(i, SERVE_BUSY); /* here or elsewhere, once more */
     else if (scan_stale(i))
         serve_answer(i, MACHINE_STALE, slice_make(NULL, 0));
     else
@@ -291,6 +304,8 @@ void serve_scan_begin(struct serve_item *i, const struct machine_scan *ask, enum
     struct item_scan *x = i->scan = mem_zalloc(sizeof(*x));
     x->item = i;
     x->counts = op == MACHINE_COUNT;
+    x->grouped = serve_group(i) != NULL;
+    x->generation = generation_of(i);
     x->scan = (struct engine_scan){
         .keyspace = incarnation,
         .partition = i->request.partition,
