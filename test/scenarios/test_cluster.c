@@ -409,7 +409,7 @@ static void test_votes_move_to_a_zone_that_is_down(void **state)
     }
 }
 
-/* The vote of node 3 is to go to a node that dies and is removed. So node 3 is named again, under a
+/* The vote of node 3 is to go to a node that has just died. So node 3 is named again, under a
  * new id, while its old replica leads or is needed for the majority. */
 static void test_a_vote_comes_back(void **state)
 {
@@ -433,7 +433,7 @@ static void test_a_vote_comes_back(void **state)
                          cluster_sim_host(&rig.sim, leader));
         process_die(rig.sim.p[6], PROCESS_KILL);
         set_zone(6, "c");
-        rig_run(&rig, 5000);
+        rig_run(&rig, 2000); /* gossip has not declared it dead yet */
         assert_false(
             ring_set_has_node(cluster_state_voters(cluster_sim_newest(&rig.sim), &epoch), 3));
         for (unsigned i = 4; i <= 5; i++)

@@ -5,6 +5,7 @@
  *   fill      what lacks, walking clockwise; what the walk can't place, by place_supply()
  *   raise     members below their low get what they are nearest to, from the fullest
  *   shed      members above their high give what they are farthest from
+ *   detour    what must not wait for a dead member goes to live ones; to the emptiest
  *
  * Within a step partitions go by number and members by id; members of equal merit go by id. */
 #include "ring/placement.h"
@@ -445,6 +446,61 @@ static void make_report(const struct place *p, const struct placement_input *in,
     }
 }
 
+/* Whether the partition lacks a replica, or has one on a member that leaves or is removed. */
+static bool is_pressing(const struct place *p, const struct placement_input *in,
+                        const struct placement_row *held)
+{
+    for (unsigned m = 0; m < in->member_count; m++)
+        if (in->members[m].state >= RING_LEAVING && row_has_node(held, in->members[m].id))
+            return true;
+    return held->count < p->replicas;
+}
+
+/* Adds the emptiest live members that the zones allow. Those of `wanted` come first. Dead ones of
+ * `wanted` fill what is left. */
+static void refill(struct place *p, struct ring_dead dead, struct place_row *row,
+                   const struct place_row *wanted)
+{
+    while (row->count < p->replicas) {
+        unsigned best = PLACEMENT_NOBODY, best_rank = 0;
+        for (unsigned m = 0; m < p->member_count; m++) {
+            unsigned rank = 2u * !ring_is_dead(dead, p->members[m].id) + place_has(wanted, m);
+            if (rank == 0 || rank < best_rank || !place_may_add(p, row, m))
+                continue;
+            if (rank > best_rank || surplus(&p->members[m]) < surplus(&p->members[best]))
+                best = m;
+            best_rank = rank;
+        }
+        CHECK(best != PLACEMENT_NOBODY); /* `wanted` is full, and respects the zones */
+        place_add(p, row, best);
+    }
+}
+
+static void detour(struct place *p, const struct placement_input *in, unsigned partition,
+                   struct placement_row *to)
+{
+    const struct placement_row *held = &in->held[partition];
+    struct place_row *row = &p->rows[partition], wanted = *row;
+    bool changes_dead = false;
+    for (unsigned i = 0; i < to->count; i++)
+        changes_dead |= !row_has_node(held, to->nodes[i]) && ring_is_dead(in->dead, to->nodes[i]);
+    for (unsigned i = 0; i < held->count; i++)
+        changes_dead |= !row_has_node(to, held->nodes[i]) &&
+                        ring_is_dead(in->dead, held->nodes[i]) &&
+                        find_member(p, held->nodes[i]) != PLACEMENT_NOBODY;
+    if (!changes_dead || !is_pressing(p, in, held))
+        return;
+    while (row->count > 0)
+        p->members[row->members[--row->count]].load--;
+    for (unsigned i = 0; i < held->count; i++) {
+        unsigned m = find_member(p, held->nodes[i]);
+        if (m != PLACEMENT_NOBODY)
+            place_add(p, row, m);
+    }
+    refill(p, in->dead, row, &wanted);
+    write_row(p, partition, to);
+}
+
 /* Which members may have partitions, ascending by id; whether no id is there twice, among all. */
 static unsigned find_eligible(const struct placement_input *in, const struct ring_member **list,
                               bool *ret_distinct)
@@ -507,6 +563,8 @@ int placement_propose(const struct placement_input *in, struct placement_row *re
     for (unsigned i = 0; i < p.partitions; i++)
         write_row(&p, i, &ret_rows[i]);
     make_report(&p, in, ret_rows, ret_report);
+    for (unsigned i = 0; in->held != NULL && i < p.partitions; i++)
+        detour(&p, in, i, &ret_rows[i]);
     place_done(&p);
     return 0;
 }

@@ -18,10 +18,15 @@
  * a member gets is what it is nearest to on the ring. So a map that has seen many changes is as
  * balanced as a fresh one, but is not the same.
  *
+ * Dead members count like the others, with one exception. A partition that lacks replicas, or has
+ * one on a member that leaves or is removed, keeps its other holders and is filled with live
+ * members as far as 1 and 2 allow, even beyond their bounds. The report leaves that step out.
+ *
  * The order of the members given does not matter, nor does anything but the arguments. What could
  * not be met is in the report. */
 #pragma once
 
+#include <stddef.h>
 #include <stdint.h>
 
 #include "ring/member.h"
@@ -36,11 +41,25 @@ struct placement_row {
     uint64_t nodes[RING_REPLICAS_MAX];
 };
 
+/* The caller's opinion on which members are dead. Zeroed: none is. */
+struct ring_dead {
+    bool (*is)(const void *ctx, uint64_t node);
+    const void *ctx;
+};
+
+static inline bool ring_is_dead(struct ring_dead dead, uint64_t node)
+{
+    return dead.is != NULL && dead.is(dead.ctx, node);
+}
+
 struct placement_input {
     const struct ring_member *members; /* in any order; ids differ */
     unsigned member_count;
     unsigned partitions, replicas;
     const struct placement_row *current; /* as many as partitions; NULL: nothing is placed yet */
+    struct ring_dead dead;
+    const struct placement_row
+        *held; /* what they really hold, as `current`; NULL: `dead` is not used */
 };
 
 enum placement_why {

@@ -4,16 +4,19 @@
  * what would be refused is refused here, in the same words; then the moves are planned on it. Bytes
  * are what those who lead the partitions said of their size (cluster/driver/cluster_sizes.c).
  *
- * A plan needs no majority of the cluster log: it is made from what this node knows. `obstacle`,
- * its last field, says why the change could not be made at present. */
+ * A plan needs no majority of the cluster log: it is made from what this node knows. `obstacle`
+ * says why the change could not be made at present. Without one, `waiting` counts the moves that
+ * would wait for a dead member. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "call/handlers.h"
+#include "cluster/state/cluster_dead.h"
 #include "cluster/state/cluster_next.h"
 #include "cluster/state/cluster_setting.h"
+#include "cluster/status/cluster_waiting.h"
 #include "node/node.h"
 #include "ring/plan.h"
 
@@ -242,13 +245,15 @@ static unsigned find_failed(const struct cluster_facts *f, uint64_t *nodes)
 
 /* Of all layers that keyspaces use, one behind the other. false: nobody would hold the data. */
 static bool plan_all(const struct call *c, const struct cluster_state *now,
-                     const struct cluster_state *s, struct ring_plan *ret_plan, unsigned *ret_fewer)
+                     const struct cluster_state *s, struct ring_plan *ret_plan, unsigned *ret_fewer,
+                     struct cluster_waiting *waiting)
 {
     unsigned partitions = ring_map_partitions(cluster_state_map(s)), used = cluster_state_layers(s);
     MEM_AUTO struct placement_row *rows = mem_alloc(partitions * sizeof(*rows));
     MEM_AUTO uint64_t *bytes = mem_alloc(partitions * sizeof(*bytes));
     MEM_AUTO uint64_t *failed = mem_alloc(RING_MEMBERS_MAX * sizeof(*failed));
     struct cluster_facts facts = cluster_look_risky(c);
+    struct ring_dead dead = cluster_look_dead(facts.view);
     struct ring_plan_input input = {
         .map = cluster_state_map(s),
         .now = cluster_state_map(now),
@@ -263,12 +268,14 @@ static bool plan_all(const struct call *c, const struct cluster_state *now,
         struct ring_plan plan;
         if (!(used >> layer & 1))
             continue;
-        if (!cluster_next_rows(s, layer, rows))
+        if (!cluster_next_rows(s, dead, layer, rows))
             return false; /* the same of the first one */
         for (unsigned p = 0; p < partitions; p++)
             bytes[p] = cluster_look_bytes(c, slot_place(layer, p, partitions));
         input.layer = layer;
         ring_plan(&input, &plan);
+        for (unsigned i = 0; i < plan.move_count; i++)
+            cluster_waiting_add(waiting, cluster_dead_wait(s, dead, layer, &plan.moves[i]).node);
         *ret_fewer += count_fewer(s, layer, rows);
         if (layer == 0)
             *ret_plan = plan; /* keyspace 0 is always there */
@@ -282,8 +289,9 @@ static void reply_plan(struct call *c, const struct cluster_state *now,
                        const struct cluster_state *s)
 {
     struct ring_plan plan;
+    struct cluster_waiting waiting = {0};
     unsigned fewer;
-    if (!plan_all(c, now, s, &plan, &fewer)) {
+    if (!plan_all(c, now, s, &plan, &fewer, &waiting)) {
         reply_error(c, "ERR no member would be left to hold the data");
         return;
     }
@@ -291,8 +299,9 @@ static void reply_plan(struct call *c, const struct cluster_state *now,
     MEM_AUTO struct cluster_risk *risks = mem_alloc(RING_MEMBERS_MAX * sizeof(*risks));
     cluster_risks(&facts, risks);
     char obstacle[CLUSTER_OBSTACLE_BYTES];
-    cluster_obstacle(c, obstacle);
-    reply_map(c, 14);
+    if (cluster_obstacle(c, obstacle))
+        waiting.moves = 0;
+    reply_map(c, 14 + cluster_waiting_fields(&waiting));
     reply_field_int(c, "moves", plan.move_count);
     reply_field_int(c, "replicas_copied", plan.replicas);
     reply_field_int(c, "bytes", (int64_t)plan.bytes);
@@ -308,6 +317,7 @@ static void reply_plan(struct call *c, const struct cluster_state *now,
     reply_flows(c, s, &plan);
     reply_fates(c, now, s, &plan, risks);
     reply_field(c, "obstacle", obstacle);
+    cluster_waiting_reply(&waiting, facts.view, c->reply);
     ring_plan_done(&plan);
 }
 

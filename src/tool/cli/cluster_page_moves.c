@@ -10,6 +10,17 @@
 #define MOVES_COLUMNS 40
 #define SENT_COLUMNS  10
 
+/* Appends a paragraph if moves of CLUSTER MOVES or CLUSTER PLAN wait for a dead node. */
+static void append_waiting(const struct resp_reply *reply, struct buffer *out)
+{
+    int64_t waiting = fields_int(reply, "waiting", 0);
+    if (waiting <= 0)
+        return;
+    buffer_printf(out, "%" PRId64 " %s, because ", COUNTED(waiting, "move waits", "moves wait"));
+    layout_clean(out, fields_text(reply, "waiting_for"));
+    buffer_append_str(out, ".\nStart each node that is down, or replace or remove it.\n\n");
+}
+
 /* --- moves --- */
 
 uint64_t cluster_page_left(const struct resp_reply *moves)
@@ -69,6 +80,7 @@ void cluster_page_moves(const struct resp_reply *moves, uint64_t most, unsigned 
         append_done(out, left, most < left ? left : most);
     buffer_printf(out, "%" PRId64 " under way, %" PRId64 " to come\n\n",
                   fields_int(moves, "under_way", 0), fields_int(moves, "to_come", 0));
+    append_waiting(moves, out);
     bool waits = false;
     for (size_t i = 0; i < fields_count(moves, "moves"); i++)
         waits = waits || fields_text(fields_item(moves, "moves", i), "waits_for")[0] != '\0';
@@ -204,6 +216,7 @@ void cluster_page_plan(const struct resp_reply *plan, const char *change, unsign
             out, "with fewer replicas than wanted afterwards: %" PRId64 " %s\n",
             COUNTED(fields_int(plan, "under_replicated_after", 0), "partition", "partitions"));
     buffer_append_str(out, "\n");
+    append_waiting(plan, out);
     append_fates(plan, width, out);
     append_obstacle(fields_text(plan, "obstacle"), out);
 }

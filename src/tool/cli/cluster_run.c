@@ -365,7 +365,7 @@ static int print_outcome(struct client *client, const struct resp_reply *before,
 }
 
 /* Until nothing moves any more, and the members that the status `begun` shows as being removed are
- * gone. `begun` may be NULL. */
+ * gone. With `begun`, other moves may still wait for dead nodes. `begun` may be NULL. */
 static int watch_moves(const struct args *args, struct client *client,
                        const struct resp_reply *begun)
 {
@@ -378,7 +378,9 @@ static int watch_moves(const struct args *args, struct client *client,
             return CLI_ERROR;
         uint64_t left = cluster_page_left(&moves);
         most = left > most ? left : most;
-        still = left == 0 ? still + 1 : 0;
+        bool rests =
+            left == 0 || (begun != NULL && (int64_t)left == fields_int(&moves, "waiting", 0));
+        still = rests ? still + 1 : 0;
         if (args->output == OUTPUT_JSON) {
             print_json(&moves);
         } else {

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/hash.h"
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/driver/cluster_heal.h"
@@ -18,6 +19,7 @@
 #include "cluster/state/cluster_next.h"
 #include "cluster/state/cluster_setting.h"
 #include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_look.h"
 #include "cluster/view/cluster_redis_mode.h"
 #include "wire/version.h"
 
@@ -548,6 +550,30 @@ static bool votes_may_move(const struct cluster *c, const struct group *g)
     return true;
 }
 
+static struct cluster_nodes dead_learners(const struct cluster *c, const struct group *g)
+{
+    struct cluster_nodes nodes = {0};
+    uint64_t epoch;
+    const struct ring_set *voters = cluster_state_voters(cluster_newest(c), &epoch);
+    for (const struct ring_replica *r = voters->list; r < voters->list + voters->count; r++)
+        if (ring_is_dead(cluster_look_dead(c->view), r->node) &&
+            !raft_config_votes(group_config(g), r->id) && !answers(c, g, r->id))
+            nodes.list[nodes.count++] = r->node;
+    return nodes;
+}
+
+/* Changes when a plan has to be made again because members have died or returned. */
+static uint64_t hash_dead(const struct cluster_state *s, const struct cluster_limits *limits)
+{
+    unsigned count;
+    uint64_t hash = limits->dead_learners.count;
+    const struct cluster_member *members = cluster_state_members(s, &count);
+    for (unsigned i = 0; i < count; i++)
+        if (ring_is_dead(limits->dead, members[i].id))
+            hash = hash_bytes(hash, &members[i].id, sizeof(members[i].id));
+    return hash;
+}
+
 static uint64_t keeper(void *ctx, unsigned place, const struct ring_set *to)
 {
     struct cluster *c = ctx;
@@ -583,17 +609,22 @@ static void drive(struct cluster *c, struct group *g, bool voters_in_force)
         .moves_per_node = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES_PER_NODE),
         .moves = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES),
         .keep_votes = !voters_in_force || !votes_may_move(c, g),
+        .dead = cluster_look_dead(c->view),
+        .dead_learners = dead_learners(c, g),
         .keeper = keeper,
         .ctx = c,
     };
     node = members_next(c, &command);
     if (node == 0)
         node = dead_next(c, &command);
-    bool again = c->idle_epoch != c->newest_epoch || (c->idle_kept_votes && !limits.keep_votes) ||
+    uint64_t dead = hash_dead(s, &limits);
+    bool again = c->idle_epoch != c->newest_epoch || c->idle_dead != dead ||
+                 (c->idle_kept_votes && !limits.keep_votes) ||
                  (c->held.count > 0 && c->shard->now_us >= c->planned_us + AGAIN_US);
     if (node == 0 && again) {
         recovery_list_free(&c->held);
         c->planned_us = c->shard->now_us;
+        c->idle_dead = dead;
         bool idle = !cluster_next_move(s, &limits, &command);
         c->idle_epoch = idle ? c->newest_epoch : 0;
         c->idle_kept_votes = idle && limits.keep_votes;

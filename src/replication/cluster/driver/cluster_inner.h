@@ -213,6 +213,7 @@ struct cluster {
     uint64_t hand_us;          /* the log's leadership is handed on again then */
     uint64_t idle_epoch;       /* nothing was to be done in it, or what was to be was refused */
     bool idle_kept_votes;      /* ... but votes could not move then */
+    uint64_t idle_dead;        /* ... and this was the hash of the dead members */
     struct recovery_list held; /* the moves that its last plan held back for damaged rows */
     uint64_t planned_us;
     struct cluster_refused refused[CLUSTER_REFUSED_MAX];

@@ -13,7 +13,8 @@
  *
  * Who leads a partition brings its move on, stage by stage; each configuration carries the epoch of
  * the row that it was made by, so that a leader with an older picture does not go back:
- *   learn    the new ones learn; when they have caught up, the next stage is proposed
+ *   learn    the new ones learn; when they have caught up, the next stage is proposed. If one of
+ *            them is dead, the move goes back
  *   joint    the members change to the new set by joint consensus; when that is committed, the next
  *   cleanup  those who are out go; the next
  * and hands its leadership to the owner that is to lead (cluster_lead.c) when that is well.
@@ -30,8 +31,10 @@
 #include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/driver/cluster_vacant.h"
+#include "cluster/state/cluster_dead.h"
 #include "cluster/state/cluster_numbers.h"
 #include "cluster/state/cluster_setting.h"
+#include "cluster/view/cluster_look.h"
 #include "group/quorums.h"
 #include "node/timing.h"
 #include "ring/slot.h"
@@ -48,6 +51,7 @@
 #define BEHIND_MAX   64      /* entries that who has caught up may lack */
 #define HEARD_US     1000000 /* of a new majority, lately */
 #define ANSWERED_US  150000  /* of a new majority, before it is needed: over a heartbeat */
+#define GIVE_UP_US   5000000 /* a dead learner's silence, until its move goes back */
 
 struct cluster_slot {
     struct cluster_shard *of;
@@ -242,12 +246,18 @@ static void propose_anew(struct cluster_shard *cs, unsigned partition, const str
     if (row->stage != RING_SETTLED || row->owners.count < 2 ||
         cs->coming >= cluster_setting(view->state, CLUSTER_SETTING_MOVES_PER_NODE))
         return; /* later; or nobody else has the rows */
-    cs->coming++;
+    struct ring_set to = row->owners;
     for (unsigned i = 0; i < row->owners.count; i++) {
         command.move.to.list[i] = row->owners.list[i].node;
-        if (row->owners.list[i].node == self)
+        if (row->owners.list[i].node == self) {
             command.move.anew = (uint8_t)(1u << i);
+            to.list[i].id = 0;
+        }
     }
+    if (cluster_dead_needed(view->state, cluster_look_dead(view), command.move.layer, &row->owners,
+                            &to) != 0)
+        return;
+    cs->coming++;
     cluster_shard_propose(cs, partition, &command);
 }
 
@@ -387,6 +397,21 @@ static void change_members(struct cluster_shard *cs, unsigned partition, const s
         group_change(g, target);
 }
 
+/* The configuration in force has the target as a learner, so nothing depends on it yet. The row
+ * alone does not show that: it may have come back from RING_JOINT after the members had changed.
+ * The delay spares a copy whose target only restarts. It also paces the retries of an older build
+ * that leads the cluster log, and begins the same move again. */
+static void give_up_on(struct cluster_shard *cs, unsigned partition, const struct ring_row *row,
+                       const struct group *g, uint64_t target)
+{
+    uint64_t match, heard_us;
+    if (raft_progress(group_raft(g), ring_set_replica(&row->other, target), &match, &heard_us) ==
+            0 &&
+        heard_us + GIVE_UP_US <= cs->shard->now_us &&
+        majority_heard(cs, g, &row->owners, HEARD_US, true))
+        cluster_shard_step(cs, partition, row, RING_SETTLED);
+}
+
 static void move_on(struct cluster_shard *cs, unsigned partition, const struct ring_row *row,
                     struct group *g, const struct group_status *status)
 {
@@ -405,8 +430,11 @@ static void move_on(struct cluster_shard *cs, unsigned partition, const struct r
         change_members(cs, partition, row, g, &target);
         return;
     }
-    if (row->stage == RING_LEARN && !cluster_heal_holds_move(cs->shard, partition) &&
-        caught_up(g, status, now) && majority_heard(cs, g, &row->other, ANSWERED_US, true))
+    uint64_t dead = cluster_dead_target(cluster_look_dead(cs->shard->view), row);
+    if (row->stage == RING_LEARN && dead != 0)
+        give_up_on(cs, partition, row, g, dead);
+    else if (row->stage == RING_LEARN && !cluster_heal_holds_move(cs->shard, partition) &&
+             caught_up(g, status, now) && majority_heard(cs, g, &row->other, ANSWERED_US, true))
         cluster_shard_step(cs, partition, row, RING_JOINT);
     else if (row->stage == RING_JOINT)
         cluster_shard_step(cs, partition, row, RING_CLEANUP);
@@ -450,7 +478,10 @@ static void look_at(struct cluster_shard *cs, unsigned partition, unsigned *inou
     if (row->stage != RING_SETTLED && (g != NULL ? group_leads(g) : own != 0))
         cs->soon = true;
     if (row->stage == RING_LEARN || row->stage == RING_JOINT)
-        cs->seen += ring_set_has_node(&row->other, view->self);
+        cs->seen +=
+            ring_set_has_node(&row->other, view->self) &&
+            cluster_dead_stalls(view->state, cluster_look_dead(view),
+                                slot_place_layer(partition, cs->shard->node->partitions), row) == 0;
     if (g == NULL) {
         if (own != 0)
             begin(cs, partition, row, own);

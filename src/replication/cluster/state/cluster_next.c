@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "cluster/state/cluster_dead.h"
 #include "cluster/state/cluster_private.h"
 #include "ring/diff.h"
 #include "ring/placement.h"
@@ -21,21 +22,13 @@ static uint64_t keeper(const struct cluster_limits *limits, unsigned place,
 
 /* --- moves back --- */
 
-/* The node has lost its disk since it was given that replica, and gets another (cluster_shard.c).
- * Not so in layers of MODE QUORUM: there it goes on under its id, and catches up. */
-static bool is_lost(const struct cluster_state *s, unsigned layer, const struct ring_replica *r)
-{
-    const struct cluster_member *m = cluster_state_member(s, r->node);
-    return m != NULL && r->id != 0 && r->id <= m->lost_below && !cluster_state_is_quorum(s, layer);
-}
-
 /* Whether they can do without those that are lost: else a move to them would never end, nor could
  * anybody replace what is lost meanwhile. */
 static bool stands(const struct cluster_state *s, unsigned layer, const struct ring_set *set)
 {
     struct ring_set live = {0};
     for (unsigned i = 0; i < set->count; i++)
-        if (!is_lost(s, layer, &set->list[i]))
+        if (!cluster_replica_lost(s, layer, &set->list[i]))
             live.list[live.count++] = set->list[i];
     return 2 * live.count > set->count && cluster_set_lives(s, set, 0);
 }
@@ -61,18 +54,29 @@ static bool doomed(const struct cluster_state *s, unsigned layer, const struct r
     return !stands(s, layer, &row->other);
 }
 
-static bool next_back(const struct cluster_state *s, struct cluster_command *c)
+/* Without a majority of the owners, the new replicas may have writes that no live owner has. A
+ * strong move is left to the partition's leader, which alone knows whether the target votes. */
+static bool quorum_target_died(const struct cluster_state *s, struct ring_dead dead, unsigned layer,
+                               const struct ring_row *row)
+{
+    return cluster_state_is_quorum(s, layer) && cluster_dead_target(dead, row) != 0 &&
+           cluster_dead_spare(s, dead, layer, &row->owners);
+}
+
+static bool next_back(const struct cluster_state *s, struct ring_dead dead,
+                      struct cluster_command *c)
 {
     for (unsigned layer = 0; layer < ring_map_layers(s->map); layer++) {
         for (unsigned i = 0; i < ring_map_partitions(s->map); i++) {
             const struct ring_row *row = ring_map_row(s->map, layer, i);
-            if (!doomed(s, layer, row))
+            if (!doomed(s, layer, row) && !quorum_target_died(s, dead, layer, row))
                 continue;
             c->code = CLUSTER_STEP;
             c->step = (struct cluster_step){.layer = (uint8_t)layer,
                                             .partition = (uint16_t)i,
                                             .epoch = row->epoch,
-                                            .stage = RING_SETTLED};
+                                            .stage = row->stage == RING_READ_NEW ? RING_WRITE_BOTH
+                                                                                 : RING_SETTLED};
             return true;
         }
     }
@@ -92,12 +96,14 @@ static unsigned voters_in_zone(const struct cluster_state *s, const struct clust
     return in;
 }
 
-static bool add_voter(const struct cluster_state *s, struct cluster_nodes *voters)
+static bool add_voter(const struct cluster_state *s, struct ring_dead dead,
+                      struct cluster_nodes *voters)
 {
     unsigned count, fewest = 0;
     const struct ring_member *members = ring_map_members(s->map, &count), *best = NULL;
     for (unsigned i = 0; i < count; i++) {
-        if (members[i].state != RING_ACTIVE || cluster_nodes_has(voters, members[i].id))
+        if (members[i].state != RING_ACTIVE || cluster_nodes_has(voters, members[i].id) ||
+            ring_is_dead(dead, members[i].id))
             continue;
         unsigned in = voters_in_zone(s, voters, members[i].zone);
         if (best == NULL || in < fewest) {
@@ -127,7 +133,8 @@ static bool depend_on_a_zone(const struct cluster_state *s, const struct cluster
 
 /* Replaces voters that depend on a zone by five that do not, or else by three, if there are such.
  * The first voters of each zone stay. */
-static void spread_voters(const struct cluster_state *s, struct cluster_nodes *voters)
+static void spread_voters(const struct cluster_state *s, struct ring_dead dead,
+                          struct cluster_nodes *voters)
 {
     for (unsigned size = CLUSTER_VOTERS_MAX; size >= 3 && depend_on_a_zone(s, voters); size -= 2) {
         struct cluster_nodes spread = {0};
@@ -136,7 +143,7 @@ static void spread_voters(const struct cluster_state *s, struct cluster_nodes *v
             if (voters_in_zone(s, &spread, m->zone) < size / 2)
                 spread.list[spread.count++] = m->id;
         }
-        while (spread.count < size && add_voter(s, &spread))
+        while (spread.count < size && add_voter(s, dead, &spread))
             continue;
         if (spread.count == size && !depend_on_a_zone(s, &spread))
             *voters = spread;
@@ -144,7 +151,7 @@ static void spread_voters(const struct cluster_state *s, struct cluster_nodes *v
 }
 
 /* One step from `voters` to `wanted`: at most one loses its vote, and free places are filled. A
- * newcomer may be down, so a longer step could leave the log without a majority. */
+ * newcomer may fail, so a longer step could leave the log without a majority. */
 static void step_voters(struct cluster_nodes *voters, const struct cluster_nodes *wanted,
                         bool may_drop)
 {
@@ -171,14 +178,27 @@ static bool has_rows(const struct cluster_state *s, uint64_t node)
     return false;
 }
 
+/* Whether only dead members could make up three voters. Then the log waits for them, instead of
+ * shrinking to a size that tolerates no failure. */
+static bool voters_are_scarce(const struct cluster_state *s, struct ring_dead dead)
+{
+    unsigned count, active = 0, live = 0;
+    const struct ring_member *members = ring_map_members(s->map, &count);
+    for (unsigned i = 0; i < count; i++) {
+        active += members[i].state == RING_ACTIVE;
+        live += members[i].state == RING_ACTIVE && !ring_is_dead(dead, members[i].id);
+    }
+    return live < 3 && active >= 3;
+}
+
 /* Who leaves and has a replica yet keeps his vote while nobody takes it: who is to get his replicas
  * may be joining. Of three voters two would be left, and with one of those lost the log stands
  * still. */
-static void keep_leaving(const struct cluster_state *s, struct cluster_nodes *voters)
+static void keep_leaving(const struct cluster_state *s, bool scarce, struct cluster_nodes *voters)
 {
     for (unsigned i = 0; i < s->voters.count && voters->count < s->voters.count; i++) {
         const struct ring_member *m = ring_map_member(s->map, s->voters.list[i].node);
-        if (m != NULL && m->state == RING_LEAVING && has_rows(s, m->id))
+        if (m != NULL && m->state == RING_LEAVING && (scarce || has_rows(s, m->id)))
             voters->list[voters->count++] = m->id;
     }
 }
@@ -214,21 +234,23 @@ static bool next_voters(const struct cluster_state *s, const struct cluster_limi
                         struct cluster_command *c)
 {
     struct cluster_nodes voters = {0};
+    bool scarce = voters_are_scarce(s, limits->dead);
     for (unsigned i = 0; i < s->voters.count; i++) {
         const struct ring_member *m = ring_map_member(s->map, s->voters.list[i].node);
-        if (m == NULL || m->state <= RING_ACTIVE)
+        if (m == NULL || (m->state <= RING_ACTIVE &&
+                          (scarce || !cluster_nodes_has(&limits->dead_learners, m->id))))
             voters.list[voters.count++] = s->voters.list[i].node;
     }
     struct cluster_nodes wanted = voters;
-    while (wanted.count < CLUSTER_VOTERS_MAX && add_voter(s, &wanted))
+    while (wanted.count < CLUSTER_VOTERS_MAX && add_voter(s, limits->dead, &wanted))
         continue;
     /* Four survive no more failures than three. */
     if (voters.count < 4 && wanted.count == 4)
         wanted.count = 3;
     if (voters.count == s->voters.count) /* a voter that goes is replaced first */
-        spread_voters(s, &wanted);
+        spread_voters(s, limits->dead, &wanted);
     step_voters(&voters, &wanted, !limits->keep_votes);
-    keep_leaving(s, &voters);
+    keep_leaving(s, scarce, &voters);
     if (!keep_whole_voter(s, limits, &voters) || voters_same(s, &voters) || voters.count == 0)
         return false;
     c->code = CLUSTER_VOTERS;
@@ -291,11 +313,13 @@ static void count_busy(struct next *n)
             const struct ring_row *row = ring_map_row(map, layer, i);
             if (row->stage == RING_SETTLED || row->stage == RING_REBUILD)
                 continue;
+            for (unsigned j = 0; j < row->other.count; j++)
+                n->waits[member_index(n->s, row->other.list[j].node)] = true;
+            if (cluster_dead_stalls(n->s, n->limits->dead, layer, row) != 0)
+                continue;
             n->under_way++;
             count_set(n, &row->owners, &row->other);
             count_set(n, &row->other, &row->owners);
-            for (unsigned j = 0; j < row->other.count; j++)
-                n->waits[member_index(n->s, row->other.list[j].node)] = true;
         }
     }
 }
@@ -315,7 +339,8 @@ static void put_heirs(const struct cluster_state *s, struct placement_row *row)
     }
 }
 
-bool cluster_next_rows(const struct cluster_state *s, unsigned layer, struct placement_row *rows)
+bool cluster_next_rows(const struct cluster_state *s, struct ring_dead dead, unsigned layer,
+                       struct placement_row *rows)
 {
     const struct ring_map *map = s->map;
     unsigned partitions = ring_map_partitions(map);
@@ -323,11 +348,14 @@ bool cluster_next_rows(const struct cluster_state *s, unsigned layer, struct pla
     if (cluster_eligible(s, 0) == 0)
         return false;
     ring_diff_current(map, layer, current);
+    MEM_AUTO struct placement_row *held = mem_dup(current, partitions * sizeof(*current));
     for (unsigned i = 0; i < partitions; i++)
         put_heirs(s, &current[i]);
     struct placement_input input = {.partitions = partitions,
                                     .replicas = ring_map_layer(map, layer)->replicas,
-                                    .current = current};
+                                    .current = current,
+                                    .dead = dead,
+                                    .held = held};
     struct placement_report report;
     input.members = ring_map_members(map, &input.member_count);
     CHECK(placement_propose(&input, rows, &report) == 0);
@@ -435,9 +463,11 @@ static void find_move(struct next *n, unsigned layer)
     MEM_AUTO struct ring_move *moves = ring_diff(n->s->map, layer, n->rows, &count);
     bool looking = true;
     for (unsigned i = 0; i < count; i++) {
-        for (unsigned j = 0; j < moves[i].added_count; j++)
+        struct cluster_wait wait = cluster_dead_wait(n->s, n->limits->dead, layer, &moves[i]);
+        for (unsigned j = 0; !wait.optional && j < moves[i].added_count; j++)
             n->waits[member_index(n->s, moves[i].added[j])] = true;
-        if (!keep_whole_copy(n, layer, &moves[i]) || !looking || !admissible(n, layer, &moves[i]))
+        if (wait.node != 0 || !keep_whole_copy(n, layer, &moves[i]) || !looking ||
+            !admissible(n, layer, &moves[i]))
             continue;
         looking = false;
         if (n->found && (n->move.urgency == RING_REPAIR || moves[i].urgency != RING_REPAIR))
@@ -454,7 +484,8 @@ static bool next_active(const struct next *n, struct cluster_command *c)
     unsigned count;
     const struct ring_member *members = ring_map_members(n->s->map, &count);
     for (unsigned i = 0; i < count; i++) {
-        if (members[i].state != RING_JOINING || n->waits[i])
+        if (members[i].state != RING_JOINING || n->waits[i] ||
+            ring_is_dead(n->limits->dead, members[i].id))
             continue;
         c->code = CLUSTER_MARK;
         c->mark = (struct cluster_mark){
@@ -485,7 +516,7 @@ static bool next_of_layers(struct next *n, struct cluster_command *c, struct buf
     for (unsigned layer = 0; layer < ring_map_layers(n->s->map); layer++) {
         if (!cluster_layer_used(n->s, layer))
             continue;
-        if (!cluster_next_rows(n->s, layer, n->rows) || founding(n->s))
+        if (!cluster_next_rows(n->s, n->limits->dead, layer, n->rows) || founding(n->s))
             return false;
         if (next_feature(n->s, c) || next_place(n, layer, c, places))
             return true;
@@ -501,7 +532,7 @@ bool cluster_next_move(const struct cluster_state *s, const struct cluster_limit
     BUFFER_AUTO struct buffer places = {0};
     if (s->map == NULL)
         return false;
-    bool found = next_back(s, &c) || next_voters(s, limits, &c) || next_forget(s, &c);
+    bool found = next_back(s, limits->dead, &c) || next_voters(s, limits, &c) || next_forget(s, &c);
     if (!found) {
         struct next n = {.s = s, .limits = limits};
         n.busy = mem_zalloc(s->member_count * sizeof(*n.busy));

@@ -13,6 +13,10 @@
  *    node has that replaced first (cluster_shard.c).
  * Neither 2 nor 6 drops an owner that the caller's `keeper` names.
  *
+ * A member that the caller calls dead gets no vote, and no move that needs it begins
+ * (cluster_dead.h). Such a move that is under way counts towards no limit. 1 takes it back if it is
+ * a quorum move and its target is the dead one.
+ *
  * Every command that it names would be obeyed, and following it to the end comes to rest. What it
  * does not know is how far moves under way have come on their nodes: the driver looks at the rows
  * that are not settled, and proposes their next stage itself. */
@@ -25,6 +29,8 @@ struct cluster_limits {
     unsigned moves_per_node; /* in which it gives or takes, at a time; 0: no moves begin */
     unsigned moves;          /* at a time, of all */
     bool keep_votes;         /* no member loses its vote for the sake of zones */
+    struct ring_dead dead;
+    struct cluster_nodes dead_learners; /* named as voters, but died before they caught up */
     /* Optional. Returns an owner of that place, not in `to`, which has to stay for now; or 0. */
     uint64_t (*keeper)(void *ctx, unsigned place, const struct ring_set *to);
     void *ctx;
@@ -36,4 +42,5 @@ bool cluster_next_move(const struct cluster_state *s, const struct cluster_limit
 
 /* Where the layer's partitions are to be in the end; as many rows as partitions. false: no member
  * may be given any. */
-bool cluster_next_rows(const struct cluster_state *s, unsigned layer, struct placement_row *rows);
+bool cluster_next_rows(const struct cluster_state *s, struct ring_dead dead, unsigned layer,
+                       struct placement_row *rows);

@@ -89,7 +89,11 @@ void cluster_put_member(struct cluster_state *s, const struct ring_member *membe
 unsigned cluster_eligible(const struct cluster_state *s, uint64_t without);
 /* A majority of the set is not taken for dead, nor is `without`. */
 bool cluster_set_lives(const struct cluster_state *s, const struct ring_set *set, uint64_t without);
-/* The same of all sets of the row that count. */
+/* The node has lost its disk since it was given that replica, and gets another (cluster_shard.c).
+ * Not so in layers of MODE QUORUM: there it goes on under its id, and catches up. */
+bool cluster_replica_lost(const struct cluster_state *s, unsigned layer,
+                          const struct ring_replica *r);
+/* cluster_set_lives() of all sets of the row that count. */
 bool cluster_row_lives(const struct cluster_state *s, const struct ring_row *row, uint64_t without);
 bool cluster_nodes_differ(const struct cluster_nodes *nodes); /* not empty, no 0, none twice */
 /* The set of these nodes; who is in `before`, and not to be made anew, keeps its replica; the

@@ -9,6 +9,13 @@
 #include "ring/slot.h"
 #include "wire/version.h"
 
+bool cluster_replica_lost(const struct cluster_state *s, unsigned layer,
+                          const struct ring_replica *r)
+{
+    const struct cluster_member *m = cluster_state_member(s, r->node);
+    return m != NULL && r->id != 0 && r->id <= m->lost_below && !cluster_state_is_quorum(s, layer);
+}
+
 /* In JOINT and READ_NEW nothing goes on without the other set; before that it can be given up, and
  * in CLEANUP it is the past. A rebuild needs all of its survivors. */
 bool cluster_row_lives(const struct cluster_state *s, const struct ring_row *row, uint64_t without)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "cluster/state/cluster_dead.h"
 #include "cluster/state/cluster_homes.h"
 #include "cluster/state/cluster_next.h"
 #include "cluster/status/cluster_builds.h"
@@ -14,6 +15,7 @@
 #include "cluster/status/cluster_tls.h"
 #include "cluster/status/cluster_tolerance.h"
 #include "cluster/status/cluster_usage.h"
+#include "cluster/status/cluster_waiting.h"
 #include "cluster/view/cluster_backups.h"
 #include "cluster/view/cluster_look.h"
 #include "cluster/view/cluster_redis_mode.h"
@@ -630,19 +632,28 @@ static void put_move(const struct cluster_report *r, const struct cluster_view *
     put_waits_for(r, view, partition, row);
 }
 
-/* Counts the planned moves that have not started yet. */
-static unsigned moves_to_come(const struct cluster_view *view)
+/* Counts the planned moves that have not started yet, except optional ones that wait for a dead
+ * member. Adds the others that wait, and those that are stalled, to `waiting`. */
+static unsigned moves_to_come(const struct cluster_view *view, struct cluster_waiting *waiting)
 {
+    struct ring_dead dead = cluster_look_dead(view);
     const struct ring_map *map = cluster_state_map(view->state);
     unsigned count, all = 0, used = cluster_state_layers(view->state);
     MEM_AUTO struct placement_row *rows =
         mem_alloc(ring_map_partitions(map) * sizeof(struct placement_row));
     for (; used != 0; used &= used - 1) {
         unsigned layer = (unsigned)__builtin_ctz(used);
-        if (!cluster_next_rows(view->state, layer, rows))
+        if (!cluster_next_rows(view->state, dead, layer, rows))
             return 0;
-        free(ring_diff(map, layer, rows, &count));
-        all += count;
+        MEM_AUTO struct ring_move *moves = ring_diff(map, layer, rows, &count);
+        for (unsigned i = 0; i < count; i++) {
+            struct cluster_wait wait = cluster_dead_wait(view->state, dead, layer, &moves[i]);
+            all += !wait.optional;
+            cluster_waiting_add(waiting, wait.optional ? 0 : wait.node);
+        }
+        for (unsigned i = 0; i < ring_map_partitions(map); i++)
+            cluster_waiting_add(waiting, cluster_dead_stalls(view->state, dead, layer,
+                                                             ring_map_row(map, layer, i)));
     }
     return all;
 }
@@ -656,9 +667,11 @@ void cluster_report_moves(const struct cluster_report *r)
         moving += row != NULL && row->stage != RING_SETTLED;
     }
     shown = moving < MOVES_SHOWN_MAX ? moving : MOVES_SHOWN_MAX;
-    put_map(r, 3);
+    struct cluster_waiting waiting = {0};
+    unsigned to_come = moves_to_come(view, &waiting);
+    put_map(r, 3 + cluster_waiting_fields(&waiting));
     put_field_int(r, "under_way", moving);
-    put_field_int(r, "to_come", moves_to_come(view));
+    put_field_int(r, "to_come", to_come);
     put_text(r, "moves");
     put_array(r, shown);
     for (unsigned i = 0; i < places && shown > 0; i++) {
@@ -668,4 +681,5 @@ void cluster_report_moves(const struct cluster_report *r)
         put_move(r, view, i, row);
         shown--;
     }
+    cluster_waiting_reply(&waiting, view, r->out);
 }

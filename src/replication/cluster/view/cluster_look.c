@@ -152,6 +152,19 @@ bool cluster_look_live(const struct cluster_view *view, uint64_t node)
            (m == NULL || m->state != RING_REMOVING);
 }
 
+static bool is_dead(const void *ctx, uint64_t node)
+{
+    const struct cluster_view *view = ctx;
+    enum cluster_reach how = cluster_look_how(view, node);
+    return how != CLUSTER_ALIVE && how != CLUSTER_SUSPECT &&
+           cluster_state_member(view->state, node) != NULL;
+}
+
+struct ring_dead cluster_look_dead(const struct cluster_view *view)
+{
+    return (struct ring_dead){.is = is_dead, .ctx = view};
+}
+
 bool cluster_look_told(const struct cluster_view *view)
 {
     uint64_t epoch;

@@ -4,6 +4,7 @@
 
 #include "cluster/view/cluster_view.h"
 #include "node/config.h"
+#include "ring/placement.h"
 
 #define CLUSTER_ID_BYTES 41 /* 40 hex digits, like Redis node ids, plus the NUL */
 
@@ -32,6 +33,9 @@ const char *cluster_look_awaited(const struct cluster_view *view);
 enum cluster_reach cluster_look_how(const struct cluster_view *view, uint64_t node);
 /* Whether gossip shows `node` as alive, and the cluster log has not declared it dead. */
 bool cluster_look_live(const struct cluster_view *view, uint64_t node);
+/* The members that are neither alive nor suspect. One that gossip does not know has been down since
+ * before this node started, or for very long. Valid as long as the view. */
+struct ring_dead cluster_look_dead(const struct cluster_view *view);
 /* Whether this node reaches a majority of the cluster log's voters, and so receives its updates. */
 bool cluster_look_told(const struct cluster_view *view);
 /* Returns the lowest replica count among the layer's partitions. */

@@ -451,6 +451,7 @@ static void test_moves(void **state)
     fake_publish();
     assert_int_equal(
         count_of(ask_text("CLUSTER MOVES"), "$9\r\nwaits_for\r\n$15\r\nnode n4 is dead\r\n"), 2);
+    expect_in("CLUSTER MOVES", "$11\r\nwaiting_for\r\n$15\r\nnode n4 is dead\r\n");
 }
 
 static void test_safe_to_stop(void **state)
