@@ -259,6 +259,38 @@ static void test_spill_leaves_half(void **state)
     rig_end(&rig);
 }
 
+static void assert_spill_weighs(struct group *g, struct group_spilled *s, uint64_t entries)
+{
+    uint64_t last = group_log_last(&g->log), weight = 0;
+    for (uint64_t i = last - entries + 1; i <= last; i++)
+        weight += group_log_entry(&g->log, i)->bytes + LOG_RECORD_HEADER_BYTES;
+    group_pins_spill(g, s, entries, UINT32_MAX);
+    assert_int_equal(s->kept.weight, weight);
+}
+
+/* The entries that wait count with their own sizes, whatever else is in the log. */
+static void test_spill_counts_what_waits(void **state)
+{
+    struct group_spilled s = {0};
+    rig_start(&rig, 14, 3);
+    rig.often_flush = true;
+    struct group *g = group_of(&rig, 1, 0);
+    unsigned bases = 0;
+    for (unsigned round = 0; round < 50; round++) {
+        uint64_t base = g->log.state.base_index;
+        rig_run(&rig, 100000);
+        bases += g->log.state.base_index != base;
+        uint64_t count = group_log_last(&g->log) - g->log.state.base_index;
+        for (uint64_t entries = count / 2; entries <= count; entries++)
+            assert_spill_weighs(g, &s, entries);
+        for (uint64_t entries = count; entries > 0; entries--)
+            assert_spill_weighs(g, &s, entries);
+        group_pins_spill(g, &s, 0, 0);
+    }
+    assert_true(bases > 1);
+    rig_end(&rig);
+}
+
 /* Heartbeats alone overfill the link, so a chunk is queued for minutes while answers arrive. */
 static void test_queued_chunk_keeps_its_export(void **state)
 {
@@ -320,6 +352,7 @@ int main(void)
         cmocka_unit_test(test_paced_snapshot),
         cmocka_unit_test(test_two_hold_the_same_entries),
         cmocka_unit_test(test_spill_leaves_half),
+        cmocka_unit_test(test_spill_counts_what_waits),
         cmocka_unit_test(test_queued_chunk_keeps_its_export),
         cmocka_unit_test(test_outage_ends_the_rates),
         cmocka_unit_test(test_repair_on_a_narrow_link),

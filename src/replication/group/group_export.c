@@ -220,7 +220,7 @@ static void export_want(struct group_export *x, uint64_t offset)
 static struct group_export *snapshot_create(struct group *g, uint64_t to)
 {
     uint64_t stream = 0, pool = g->of->options.log_pool_bytes;
-    bool is_long = pool != 0 && group_pins_weight_after(g, g->log.state.base_index) > pool / 4;
+    bool is_long = pool != 0 && group_pins_log_weight(g) > pool / 4;
     while (stream == 0)
         stream = g->shard->env->ops->random(g->shard->env);
     return export_create(g, to, stream, is_long ? g->applied : g->log.state.base_index);

@@ -92,13 +92,23 @@ static uint64_t bytes_between(const struct group *g, uint64_t after, uint64_t la
     return bytes;
 }
 
-uint64_t group_pins_weight_after(const struct group *g, uint64_t index)
+uint64_t group_pins_log_weight(const struct group *g)
 {
-    uint64_t last = group_log_last(&g->log), count = last - index;
-    if (count == 0)
+    return group_log_bytes(&g->log) +
+           (group_log_last(&g->log) - g->log.state.base_index) * entry_weight(g);
+}
+
+/* Of the last `entries` of the log. Those before them are applied, so their sum can be reused. */
+static uint64_t waiting_weight(const struct group *g, struct group_spilled *s, uint64_t entries)
+{
+    uint64_t base = g->log.state.base_index, last = group_log_last(&g->log);
+    if (entries == 0)
         return 0;
-    return scaled(group_log_bytes(&g->log), count, last - g->log.state.base_index) +
-           count * entry_weight(g);
+    if (s->applied.base != base || s->applied.last > last - entries)
+        s->applied = (struct group_span){.base = base, .last = base};
+    for (; s->applied.last < last - entries; s->applied.last++)
+        s->applied.bytes += group_log_entry(&g->log, s->applied.last + 1)->bytes;
+    return group_log_bytes(&g->log) - s->applied.bytes + entries * entry_weight(g);
 }
 
 /* Of the flushed entries, beyond what each group may keep. */
@@ -175,7 +185,7 @@ bool group_pins_spill(struct group *g, struct group_spilled *s, uint64_t entries
                       uint64_t rows_bytes)
 {
     struct node *node = g->shard->node;
-    uint64_t weight = group_pins_weight_after(g, group_log_last(&g->log) - entries);
+    uint64_t weight = waiting_weight(g, s, entries);
     kept_set(node, &s->kept, weight, entries);
     log_holds_set(node->log_holds, &s->hold,
                   (struct log_hold){LOG_HOLDS_SELF, weight, entries, rows_bytes});

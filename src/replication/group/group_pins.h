@@ -31,6 +31,9 @@ struct group_kept { /* a share of the node's log_kept and log_kept_entries */
 struct group_spilled { /* what a damaged replica keeps for itself; begins zeroed */
     struct group_kept kept;
     struct log_hold hold;
+    struct group_span {
+        uint64_t base, last, bytes;
+    } applied; /* the log's entries that do not wait */
 };
 
 /* These two are called at each upkeep, in this order. Each returns the index up to which the log
@@ -47,8 +50,7 @@ void group_pins_wrote(struct group *g, uint64_t bytes);
 bool group_pins_hurry(const struct group *g); /* the default of move-rate-bytes is to be lifted */
 void group_pins_end(struct group *g);
 
-/* Of the log's entries after that index, taken to be of its average size. */
-uint64_t group_pins_weight_after(const struct group *g, uint64_t index);
+uint64_t group_pins_log_weight(const struct group *g); /* of all entries */
 /* Counts the last `entries` of the log as waiting for a copy of rows_bytes; two zeros end that.
  * Returns whether more may wait, within the limits of a follower. */
 bool group_pins_spill(struct group *g, struct group_spilled *s, uint64_t entries,
