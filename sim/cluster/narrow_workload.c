@@ -16,11 +16,18 @@
 #define WRITTEN_PER_S (UINT64_C(1000) * TWINS_CLIENTS * VALUE_BYTES / 2 / THINK_MS) /* at most */
 #define NARROW_PER_S  (WRITTEN_PER_S * 2 / 5)
 #define WIDER_PER_S   (WRITTEN_PER_S * 8 / 5)
-#define DISK_BYTES    (UINT64_C(1) << 20)  /* left before -DISKFULL */
-#define MEMORY_BYTES  (UINT64_C(48) << 10) /* its allowance must cover the writes of two bursts */
+#define DISK_BYTES    (UINT64_C(1) << 20) /* left before -DISKFULL */
+#define MEMORY_BYTES  (UINT64_C(16) << 10)
 #define BURST_TICKS   8
 #define EXCESS_TICKS  15 /* a leader checks its limits twice a second */
 #define COPIES_MAX    2
+#define SIZES         1024 /* more entries than a follower with bursts lacks */
+
+/* As docs/reference/failures.md states them. */
+#define ENTRIES_MAX        (UINT64_C(1) << 23)
+#define ENTRIES_MEMORY     (UINT64_C(1536) << 20) /* less memory allows fewer entries */
+#define ENTRY_HEADER_BYTES 32
+#define ABSENT_US          1000000 /* without an answer */
 
 /* Two replicas commit at the pace of the link: values fill half of it; each SET has a GET. */
 #define FLOOR_PER_S (NARROW_PER_S / VALUE_BYTES)
@@ -32,6 +39,10 @@ struct narrow {
     unsigned leader, bursty; /* nodes; bursty 0: none */
     unsigned ticks, excess_ticks;
     uint32_t attempts_max; /* 0: any number */
+    /* As of the last tick: */
+    uint64_t bursty_match; /* 0: the leader's log does not reach back to it */
+    uint64_t bursty_heard_us, base;
+    uint32_t sizes[SIZES]; /* of the leader's latest entries, by index modulo SIZES */
 };
 
 static struct group *replica_at(struct twin *t, unsigned node)
@@ -46,16 +57,6 @@ static struct group_copy copy_to(struct twin *t, unsigned node)
     struct group_copy copy = {0};
     group_copy(replica_at(t, n->leader), replica_at(t, node)->log.state.replica, &copy);
     return copy;
-}
-
-/* Whether the leader has dropped entries that the follower has not acknowledged. */
-static bool lost_entries(struct twin *t, unsigned leader, unsigned follower)
-{
-    const struct group *g = replica_at(t, leader);
-    uint64_t match, heard_us;
-    return raft_progress(g->raft, replica_at(t, follower)->log.state.replica, &match, &heard_us) ==
-               0 &&
-           match < g->log.state.base_index;
 }
 
 static void set_link(struct twin *t, uint64_t bytes_per_s)
@@ -108,6 +109,42 @@ static void check_kept(struct twin *t, struct narrow *n)
                    "the leader keeps %" PRIu64 " bytes in %" PRIu64 " entries", bytes, entries);
 }
 
+/* What the flushed entries after that index count for, by the manual. */
+static uint64_t weight_after(struct twin *t, const struct narrow *n, uint64_t index)
+{
+    uint64_t flushed = group_engine_partition(replica_at(t, n->leader))->flushed_index;
+    uint64_t bytes_max = t->sim.log_bytes_max / 2, weight = 0;
+    uint64_t entries_max =
+        n->limit == LIMIT_MEMORY ? ENTRIES_MAX * MEMORY_BYTES / ENTRIES_MEMORY : ENTRIES_MAX;
+    for (uint64_t i = index + 1; i <= flushed; i++)
+        weight += n->sizes[i % SIZES] + ENTRY_HEADER_BYTES + bytes_max / entries_max;
+    return weight;
+}
+
+/* The follower with bursts may lose its entries only if they alone reach its limit. Its first
+ * answer takes two bursts, so it is absent for a moment, and shares the limit of absent replicas.
+ */
+static void check_bursty(struct twin *t, struct narrow *n)
+{
+    const struct group *g = replica_at(t, n->leader);
+    uint64_t base = g->log.state.base_index, last = group_log_last(&g->log), match, heard_us;
+    if (raft_progress(g->raft, replica_at(t, n->bursty)->log.state.replica, &match, &heard_us) != 0)
+        return;
+    for (uint64_t i = last; i > base && i + SIZES > last; i--)
+        n->sizes[i % SIZES] = group_log_entry(&g->log, i)->bytes;
+    if (match < base && n->bursty_match != 0) {
+        world_trace(t->sim.world, n->bursty, "loses_entries", {"after", n->bursty_match});
+        bool absent = g->shard->now_us > n->bursty_heard_us + ABSENT_US;
+        if (absent ? weight_after(t, n, n->base) < t->sim.log_bytes_max / 4
+                   : weight_after(t, n, n->bursty_match) < t->sim.log_bytes_max / 2)
+            world_fail(t->sim.world, "copies",
+                       "node %u is within the limits, but the log is not kept for it", n->bursty);
+    }
+    n->bursty_match = match < base ? 0 : match;
+    n->bursty_heard_us = heard_us;
+    n->base = base;
+}
+
 /* Each direction opens for one tick of a burst. Answers just miss theirs, so they are always late.
  */
 static void make_bursts(struct twin *t, struct narrow *n)
@@ -131,8 +168,8 @@ static void tick(struct twin *t)
     struct shard *leader = replica_at(t, n->leader)->shard;
     pace_set(&leader->node->moves, WRITTEN_PER_S / 2, leader->now_us);
     check_kept(t, n);
-    if (n->bursty != 0 && lost_entries(t, n->leader, n->bursty))
-        world_fail(w, "copies", "node %u keeps up, but the log is not kept for it", n->bursty);
+    if (n->bursty != 0)
+        check_bursty(t, n);
     if (!t->slow)
         return;
     uint32_t attempt = copy_to(t, t->avoided).attempt;

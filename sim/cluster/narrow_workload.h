@@ -6,8 +6,9 @@
  * a second follower gets its entries in bursts, so it always holds a little of the log.
  *
  *   kept     the leader keeps more log than that limit allows
- *   copies   the second follower loses entries; or the slow one needs more than two snapshots,
- *            once it copies faster than clients write
+ *   copies   the second follower loses entries that are within the limits of
+ *            docs/reference/failures.md; or the slow one needs more than two snapshots, once it
+ *            copies faster than clients write
  *   level    it does not catch up then
  *   rates    status lacks the rates of the follower and the writers, or has wrong ones
  *   balance  its third attempt still holds up leader balancing */

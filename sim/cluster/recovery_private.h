@@ -10,7 +10,8 @@
 #define PARTITIONS 4
 #define PLACES     (4 * PARTITIONS) /* enough for the cluster log and three layers */
 #define TICK_MS    100
-#define LAG_TICKS  50 /* a level replica has applied what was committed so long ago */
+#define MOVE_PER_S (64 << 10) /* the move-rate-bytes that each run sets */
+#define LAG_TICKS  50         /* a level replica has applied what was committed so long ago */
 
 struct run;
 
@@ -46,9 +47,10 @@ struct run {
     uint64_t ticks, commit[PLACES][LAG_TICKS];
     struct copies copies[NODES_MAX + 1][PLACES];
     unsigned copies_max;
+    unsigned excess_ticks[NODES_MAX + 1]; /* in a row at which that node has kept too much log */
     unsigned power_cuts;
     uint64_t calm_ms;     /* when the last fault ended; 0: faults go on */
-    uint64_t at_limit_ms; /* when writers last had to wait for a copy */
+    uint64_t at_limit_ms; /* when the majority last needed a replica whose log was at its limit */
     uint64_t level_ms, level_acked;
     char why[160];
 };

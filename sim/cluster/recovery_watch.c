@@ -1,15 +1,18 @@
 /* The checks of the workload `recovery` that run while clients write. They use only what a
- * replica shows of itself, its generation, the tier's marks, and the size of the kept log. */
+ * replica shows of itself, its generation, the tier's marks, and the entries of its log.
+ * The limits are those of docs/reference/failures.md. No check reads a node's own account of its
+ * kept log, or asks whether a repair holds it up. */
 #include "base/status.h"
-#include "group/group_pins.h"
-#include "group/group_repair.h"
+#include "group/group_private.h"
 #include "sim/cluster/recovery_private.h"
 #include "sim/world/tier.h"
 #include "store/tier_damage.h"
 
-#define LEVEL_MS    8000 /* how long all replicas must stay level */
-#define HOME_BYTES  ((uint64_t)RECOVERY_HOME_KEYS * RECOVERY_WRITE_BYTES)
-#define UNSERVED_MS 10000
+#define LEVEL_MS           8000 /* how long all replicas must stay level */
+#define HOME_BYTES         ((uint64_t)RECOVERY_HOME_KEYS * RECOVERY_WRITE_BYTES)
+#define EXCESS_TICKS       10 /* a leader checks its limits twice a second */
+#define UNSERVED_MS        10000
+#define ENTRY_HEADER_BYTES 32 /* an entry's share of the index is below one byte here */
 /* What Raft accepts into memory without applying it. A restart empties that memory, so a damaged
  * replica at its limit then accepts as much again. */
 #define WINDOW_BYTES (UINT64_C(64) << 10)
@@ -82,32 +85,60 @@ static void check_whole_copy(struct run *r, unsigned place)
         recovery_fail(r, "dropped", LACKS(r, "all owners of partition %u are damaged", place));
 }
 
-/* A damaged replica takes the entries of earlier terms beyond its limit (group/group_repair.h). */
-static uint64_t earlier_terms_weight(struct run *r, unsigned node)
+struct kept {                 /* bytes in the logs of one node */
+    uint64_t for_followers;   /* flushed entries of the partitions that it leads */
+    uint64_t waiting;         /* entries that it has not applied */
+    uint64_t before_election; /* of those, the ones of earlier terms */
+};
+
+static struct kept count_kept(struct run *r, unsigned node)
 {
-    uint64_t weight = 0;
+    struct kept kept = {0};
     for (unsigned place = 0; place < PLACES; place++) {
-        struct group_status status;
-        const struct group *g = recovery_replica(r, node, place, &status);
-        if (g == NULL || !group_repairing(g) || g->applied < g->log.state.base_index)
+        struct group_status s;
+        const struct group *g = recovery_replica(r, node, place, &s);
+        if (g == NULL)
             continue;
-        uint64_t last = group_log_last(&g->log);
-        while (last > g->applied && group_log_term(&g->log, last) == status.raft.term)
-            last--;
-        weight += group_pins_weight_after(g, g->applied) - group_pins_weight_after(g, last);
+        for (uint64_t i = group_log_last(&g->log); i > g->log.state.base_index; i--) {
+            const struct group_log_entry *entry = group_log_entry(&g->log, i);
+            uint64_t bytes = entry->bytes + ENTRY_HEADER_BYTES;
+            if (i > group_applied(g)) {
+                kept.waiting += bytes;
+                kept.before_election += entry->term < s.raft.term ? bytes : 0;
+            } else if (i <= s.flushed_index && s.raft.role == RAFT_LEADER) {
+                kept.for_followers += bytes;
+            }
+        }
     }
-    return weight;
+    return kept;
 }
 
+static uint64_t kept_limit(const struct run *r)
+{
+    return r->sim.log_bytes_max / 2 + HOME_BYTES;
+}
+
+static bool was_damaged(const struct run *r, unsigned node)
+{
+    for (unsigned i = 1; i <= r->scene->damaged; i++)
+        if (r->node[i] == node)
+            return true;
+    return false;
+}
+
+/* An election raises a damaged replica's limit to what was written before it, and no further. */
 static void check_kept(struct run *r, unsigned node)
 {
-    const struct cluster_host *h = cluster_sim_life(&r->sim, node);
-    uint64_t slack = r->sim.log_bytes_max / 8 + r->power_cuts * WINDOW_BYTES;
-    if (h != NULL && h->node->log_kept > r->sim.log_bytes_max / 2 + HOME_BYTES + slack &&
-        h->node->log_kept > earlier_terms_weight(r, node) + slack)
-        recovery_fail(
-            r, "kept",
-            LACKS(r, "node %u keeps %" PRIu64 " bytes of log for others", node, h->node->log_kept));
+    const struct kept kept = count_kept(r, node);
+    uint64_t bytes = kept.for_followers + kept.waiting, most = kept_limit(r);
+    if (was_damaged(r, node) && kept.before_election > most)
+        most = kept.before_election;
+    most += r->sim.log_bytes_max / 8 + r->power_cuts * WINDOW_BYTES;
+    r->excess_ticks[node] = bytes > most ? r->excess_ticks[node] + 1 : 0;
+    if (kept.waiting > most || r->excess_ticks[node] > EXCESS_TICKS)
+        recovery_fail(r, "kept",
+                      LACKS(r, "node %u keeps %" PRIu64 " bytes of log, and may keep %" PRIu64,
+                            node, bytes, most));
 }
 
 void recovery_tick(struct world_event *event)
@@ -171,28 +202,34 @@ bool recovery_kept_pace(const struct run *r, uint64_t since_ms, uint64_t acked)
            (now_ms(r) - since_ms) * r->per_s * 2 / 3;
 }
 
-/* Each power cut restarts the copies, so the log that waits for them can reach its limit. Writers
- * then wait if the majority needs such a replica (group/group_repair.h). */
+/* Each power cut restarts the copies, so the log that waits for them can reach its limit. */
 static bool majority_is_at_limit(struct run *r)
 {
     unsigned full = 0;
-    for (unsigned node = 1; node <= r->scene->nodes; node++) {
-        struct group_status status;
-        const struct group *g = recovery_replica(r, node, r->home, &status);
-        full += g != NULL && group_repair_pauses(g) &&
-                g->shard->node->log_kept >= r->sim.log_bytes_max / 2;
-    }
+    for (unsigned i = 1; i <= r->scene->damaged; i++)
+        full += recovery_is_marked(r, r->node[i], r->home) &&
+                count_kept(r, r->node[i]).waiting >= kept_limit(r);
     return r->power_cuts > 0 && 2 * full >= r->scene->replicas;
+}
+
+/* Writers that need a replica at its limit wait for one copy. The damaged replicas share the
+ * move-rate-bytes of their donor. */
+static void check_served(struct run *r)
+{
+    uint64_t served_ms = recovery_writers_served_us(r->writers) / 1000;
+    uint64_t since_ms = served_ms > r->calm_ms ? served_ms : r->calm_ms;
+    uint64_t copy_ms = r->scene->damaged * HOME_BYTES * 1000 / MOVE_PER_S;
+    if (majority_is_at_limit(r))
+        r->at_limit_ms = now_ms(r);
+    uint64_t full_ms = r->at_limit_ms > since_ms ? r->at_limit_ms - since_ms : 0;
+    uint64_t most_ms = UNSERVED_MS + (full_ms < copy_ms ? full_ms : copy_ms);
+    if (r->per_s > 0 && now_ms(r) > since_ms + most_ms)
+        recovery_fail(r, "writes", LACKS(r, "a writer is not served for %" PRIu64 " ms", most_ms));
 }
 
 const char *recovery_not_level(struct run *r)
 {
-    uint64_t served_ms = recovery_writers_served_us(r->writers) / 1000;
-    if (majority_is_at_limit(r))
-        r->at_limit_ms = now_ms(r);
-    if (r->per_s > 0 && now_ms(r) > served_ms + UNSERVED_MS &&
-        now_ms(r) > r->calm_ms + UNSERVED_MS && now_ms(r) > r->at_limit_ms + UNSERVED_MS)
-        recovery_fail(r, "writes", "a writer is not served for ten seconds");
+    check_served(r);
     const char *why = behind(r);
     if (why == NULL && now_ms(r) < r->level_ms + LEVEL_MS)
         return "replicas do not stay level";

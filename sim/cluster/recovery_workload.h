@@ -8,11 +8,12 @@
  *   level    after the last fault, replicas stay damaged, or don't stay within five seconds of the
  *            commit index while the writers have their pace
  *   copies   a replica needs more than two copies for that; or any, after a short restart
- *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end;
- *            after power cuts it may wait while the majority needs a replica at its limit
+ *   writes   a writer is not served for ten seconds meanwhile, or waits for a copy to end. If power
+ *            cuts have filled the log of a replica that the majority needs, the time that the
+ *            copies take at move-rate-bytes is added
  *   slowed   a follower that makes no progress slows the writers
  *   kept     a node keeps well over half of log-bytes-max plus the home, for followers and repairs;
- *            a damaged replica may keep more if those entries are of earlier terms
+ *            beyond that, a damaged replica takes only what was written before an election
  *   dropped  a move leaves a partition only damaged owners
  *   lost     an acknowledged write is missing in the end
  *   differ   replicas have different rows in the end

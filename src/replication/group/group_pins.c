@@ -81,7 +81,8 @@ static uint64_t pool_entries(const struct node *node)
 /* What an entry weighs beside its data. */
 static uint64_t entry_weight(const struct group *g)
 {
-    return LOG_RECORD_HEADER_BYTES + g->of->options.log_pool_bytes / pool_entries(g->shard->node);
+    uint64_t share = g->of->options.log_pool_bytes / pool_entries(g->shard->node);
+    return LOG_RECORD_HEADER_BYTES + (PLANTED(pin_overweighs_index) ? 2 * share : share);
 }
 
 static uint64_t bytes_between(const struct group *g, uint64_t after, uint64_t last)

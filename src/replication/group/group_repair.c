@@ -152,6 +152,9 @@ static void ask(struct group_repair *x)
         back_off(x, x->patience_us);
     else
         x->unanswered_us = x->asked_us;
+    if (PLANTED(repair_slow_at_limit) && x->unanswered_us == x->asked_us &&
+        x->paused_commit < x->group->commit)
+        return;
     tell(x, REPAIR_WANT, x->donor, x->donor_node);
 }
 
@@ -393,6 +396,8 @@ static void spill(struct group *g, struct group_repair *x)
      */
     bool needed = (x->last && g->commit < x->index) ||
                   group_log_term(&g->log, g->commit) != raft_term(g->raft);
+    if (PLANTED(repair_unbounded_after_election))
+        needed |= group_log_term(&g->log, g->applied) != raft_term(g->raft);
     if (pauses && (needed || room))
         x->paused_commit = g->commit;
     if (entries != 0 && !PLANTED(repair_stops_acknowledging))
