@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "backup/backup_names.h"
 #include "backup/packed.h"
 #include "base/mem.h"
 
@@ -488,7 +489,36 @@ int backup_manifest_get_as(struct store *s, const char *object, struct failure *
     return st;
 }
 
+/* A file that can't be read now may be a manifest that an operator has renamed. */
+static bool is_foreign(struct store *s, const char *object)
+{
+    struct backup_manifest m;
+    struct failure ignored;
+    if (backup_names_is_own(object))
+        return false;
+    int st = backup_manifest_get_as(s, object, &ignored, &m);
+    if (st == 0)
+        backup_manifest_free(&m);
+    return st == ST_CORRUPT;
+}
+
+int backup_manifest_list_in(struct store *s, const char *folder, struct failure *failure,
+                            struct store_list *ret_list)
+{
+    struct store_list all;
+    size_t kept = 0;
+    int st = store_list(s, folder, failure, &all);
+    if (st < 0)
+        return st;
+    for (size_t i = 0; i < all.count; i++)
+        if (!is_foreign(s, all.items[i].name))
+            all.items[kept++] = all.items[i];
+    all.count = kept;
+    *ret_list = all;
+    return 0;
+}
+
 int backup_manifest_list(struct store *s, struct failure *failure, struct store_list *ret_list)
 {
-    return store_list(s, BACKUP_FOLDER, failure, ret_list);
+    return backup_manifest_list_in(s, BACKUP_FOLDER, failure, ret_list);
 }

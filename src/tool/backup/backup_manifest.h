@@ -125,3 +125,7 @@ int backup_manifest_get_as(struct store *s, const char *object, struct failure *
 #define BACKUP_FOLDER_BYTES   (sizeof(BACKUP_FOLDER) - 1)
 _Static_assert(sizeof(BACKUP_PARTIAL_FOLDER) == sizeof(BACKUP_FOLDER), "names begin at one offset");
 int backup_manifest_list(struct store *s, struct failure *failure, struct store_list *ret_list);
+/* The same for either folder. Both leave out files that have neither the name nor the contents of
+ * a manifest, such as an operator's notes. */
+int backup_manifest_list_in(struct store *s, const char *folder, struct failure *failure,
+                            struct store_list *ret_list);

@@ -99,7 +99,7 @@ static int by_name(const void *a, const void *b)
 int backup_partial_list_all(struct store *s, struct failure *failure, struct store_list *ret_list)
 {
     struct store_list all, partial;
-    int st = store_list(s, BACKUP_PARTIAL_FOLDER, failure, &partial);
+    int st = backup_manifest_list_in(s, BACKUP_PARTIAL_FOLDER, failure, &partial);
     if (st < 0)
         return st;
     st = backup_manifest_list(s, failure, &all);

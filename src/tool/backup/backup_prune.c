@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "backup/backup_names.h"
 #include "backup/backup_points.h"
 #include "backup/backup_turns.h"
 #include "client/interrupt.h"
@@ -82,7 +83,9 @@ static int remove_pages(struct store *s, struct turn *turn, const struct named *
         return st;
     for (size_t i = 0; i < pages.count && st == 0; i++) {
         const struct store_object *page = &pages.items[i];
-        const char *id = strlen(page->name) > PAGES_BYTES ? page->name + PAGES_BYTES : "";
+        if (!backup_names_is_own(page->name))
+            continue;
+        const char *id = page->name + PAGES_BYTES;
         if (named->count > 0 &&
             bsearch(id, named->ids.data, named->count, ID_BYTES, compare) != NULL)
             continue;
@@ -135,7 +138,8 @@ static int remove_points(struct store *s, const char *folder, const struct store
     if (st < 0)
         return st;
     for (size_t i = 0; i < all.count && st == 0; i++) {
-        if (is_kept(kept, all.items[i].name + strlen(folder)))
+        if (!backup_names_is_own(all.items[i].name) ||
+            is_kept(kept, all.items[i].name + strlen(folder)))
             continue;
         st = remove_object(s, turn, all.items[i].name, failure);
         pruned->bytes += st == 0 ? all.items[i].bytes : 0;
@@ -235,7 +239,7 @@ static int add_partial(struct store *s, struct backup_keep keep, uint64_t from_m
 {
     struct store_list partial, both = {0};
     const char *oldest = NULL; /* the oldest complete backup that is kept */
-    int st = store_list(s, BACKUP_PARTIAL_FOLDER, failure, &partial);
+    int st = backup_manifest_list_in(s, BACKUP_PARTIAL_FOLDER, failure, &partial);
     if (st < 0)
         return st;
     for (size_t i = *goes; i < all->count; i++)

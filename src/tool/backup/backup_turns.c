@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backup/backup_names.h"
 #include "backup/backup_origin.h"
 #include "backup/backup_points.h"
 #include "backup/backup_prune.h"
@@ -27,6 +28,8 @@ static int find_other(struct store *s, const char *kind, struct failure *failure
     for (size_t i = 0; i < list.count; i++) {
         const struct store_object *o = &list.items[i];
         struct failure ignored;
+        if (!backup_names_is_own(o->name))
+            continue;
         if (o->changed_ms + DEAD_MS <= wall_ms())
             store_remove(s, o->name, &ignored);
         else if (strncmp(o->name + strlen(FOLDER), kind, strlen(kind)) == 0)

@@ -2,6 +2,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <sodium.h>
@@ -175,6 +176,12 @@ static int visit(struct store_place *p, const char *folder, const char *entry,
     return 0;
 }
 
+/* Matches only the names that dir_put() gives: NAME.HEX.part. */
+static bool is_own_part(const char *entry)
+{
+    return fnmatch("*.+([0-9a-f])" STORE_PART_ENDING, entry, FNM_EXTMATCH) == 0;
+}
+
 /* Matches only temporary files of STORE_MARK: other files in the root may be the user's. */
 static bool is_part_of_mark(const char *entry)
 {
@@ -194,7 +201,7 @@ static void clear_folder(const struct dir *d, const char *folder, uint64_t befor
             path_of(d, name, path, &ignored) < 0 ||
             (folder[0] == '\0' && !is_part_of_mark(entry->d_name)))
             continue;
-        if (is_part(entry->d_name)) {
+        if (is_own_part(entry->d_name)) {
             if (lstat(path, &info) == 0 && S_ISREG(info.st_mode) &&
                 (uint64_t)info.st_mtim.tv_sec * 1000 < before_ms)
                 unlink(path);

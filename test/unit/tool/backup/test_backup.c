@@ -360,6 +360,40 @@ static bool has_file(const char *name)
     return access(path, F_OK) == 0;
 }
 
+/* Files of other programs are no backups, and prune removes none, however old they are. */
+static void test_foreign_files(void **state)
+{
+    static const char *const folders[] = {
+        "partial", "pages", "pages/00", "points", "changes", "changes/20200101T030000Z", "running"};
+    static const char *const files[] = {"backups/README",
+                                        "backups/20200101T030000Z.txt",
+                                        "backups/upload.part",
+                                        "partial/README",
+                                        "pages/00/SHA256SUMS",
+                                        "points/README",
+                                        "changes/20200101T030000Z/notes",
+                                        "running/cron.pid"};
+    char name[BACKUP_NAME_BYTES], path[160];
+    struct backup_pruned pruned;
+    struct store_list all;
+    put_manifest(1000000, 0, name);
+    put_manifest(2000000, 0, name);
+    for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++) {
+        snprintf(path, sizeof(path), "%s/%s", place, folders[i]);
+        assert_true(mkdir(path, 0700) == 0 || has_file(folders[i]));
+    }
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
+        leave_file(files[i], 200000);
+    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &pruned), 0);
+    assert_int_equal(pruned.backups, 1);
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
+        assert_true(has_file(files[i]));
+    assert_int_equal(backup_manifest_list(store, &why, &all), 0);
+    assert_int_equal(all.count, 1);
+    assert_string_equal(all.items[0].name + BACKUP_FOLDER_BYTES, name);
+    store_list_free(&all);
+}
+
 /* Leftovers of killed processes are eventually removed. Files still being written and foreign files
  * stay. */
 static void test_left_behind(void **state)
@@ -685,6 +719,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_layers, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_prune, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_left_behind, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_foreign_files, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_prune_by_age, open_place, close_place),
         cmocka_unit_test(test_point_names),
         cmocka_unit_test_setup_teardown(test_points, open_place, close_place),
