@@ -35,8 +35,10 @@ BEFORE_FIELD_TTLS = Release("8b2e3ee441bbd521f4ec336c59f0d0175daf18eb", "0.2.0")
 BEFORE_SIZE_LIMITS = Release("43ac933f443120120e18882d11f501d8cef7d563", "0.4.0")
 # This release knows no wire feature above 46, so it has no DELEX, no overfilling restore and no slow node that yields.
 BEFORE_DELEX = Release("a26fbfb740d4e2e4db0df3c2f458717e825936c0", "0.5.0")
+# This release deletes files by their names alone, and has other faults that the suite `mistakes` must find.
+BEFORE_SAFE_PRUNING = Release("bc468217b36e879bf073a954e7b044b41e1df583", "0.6.0")
 # This release may have the same version number and features as this build, so no test may rely on a difference.
-LAST = Release("bc468217b36e879bf073a954e7b044b41e1df583", "0.6.0")
+LAST = BEFORE_SAFE_PRUNING
 WITH_COLLECTIONS = (BEFORE_FIELD_TTLS, BEFORE_SIZE_LIMITS, BEFORE_DELEX, LAST)
 ALL = (BEFORE_COLLECTIONS, *WITH_COLLECTIONS)
 VARIABLES = {"torcd": "OLD_TORCD", "torc": "OLD_TORC"}
