@@ -489,14 +489,17 @@ int backup_manifest_get_as(struct store *s, const char *object, struct failure *
     return st;
 }
 
-/* A file that can't be read now may be a manifest that an operator has renamed. */
-static bool is_foreign(struct store *s, const char *object)
+/* An operator may have renamed a manifest, so only contents rule that out. Those of an encrypted
+ * store open only under their first name, so they rule out nothing. */
+static bool is_foreign(struct store *s, const struct store_object *file)
 {
     struct backup_manifest m;
     struct failure ignored;
-    if (backup_names_is_own(object))
+    if (backup_names_is_own(file->name) || store_names_key(s) != NULL)
         return false;
-    int st = backup_manifest_get_as(s, object, &ignored, &m);
+    if (file->bytes > TEXT_BYTES_MAX)
+        return true;
+    int st = backup_manifest_get_as(s, file->name, &ignored, &m);
     if (st == 0)
         backup_manifest_free(&m);
     return st == ST_CORRUPT;
@@ -511,7 +514,7 @@ int backup_manifest_list_in(struct store *s, const char *folder, struct failure 
     if (st < 0)
         return st;
     for (size_t i = 0; i < all.count; i++)
-        if (!is_foreign(s, all.items[i].name))
+        if (!is_foreign(s, &all.items[i]))
             all.items[kept++] = all.items[i];
     all.count = kept;
     *ret_list = all;

@@ -176,10 +176,13 @@ static int visit(struct store_place *p, const char *folder, const char *entry,
     return 0;
 }
 
-/* Matches only the names that dir_put() gives: NAME.HEX.part. */
+#define HEX_4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
+
+/* Matches only the names that dir_put() gives: NAME.HEX.part, or NAME.PID.part in older builds. */
 static bool is_own_part(const char *entry)
 {
-    return fnmatch("*.+([0-9a-f])" STORE_PART_ENDING, entry, FNM_EXTMATCH) == 0;
+    return fnmatch("*.@(" HEX_4 HEX_4 HEX_4 HEX_4 "|+([0-9]))" STORE_PART_ENDING, entry,
+                   FNM_EXTMATCH) == 0;
 }
 
 /* Matches only temporary files of STORE_MARK: other files in the root may be the user's. */

@@ -367,7 +367,7 @@ static void test_foreign_files(void **state)
         "partial", "pages", "pages/00", "points", "changes", "changes/20200101T030000Z", "running"};
     static const char *const files[] = {"backups/README",
                                         "backups/20200101T030000Z.txt",
-                                        "backups/upload.part",
+                                        "backups/notes.db.part",
                                         "partial/README",
                                         "pages/00/SHA256SUMS",
                                         "points/README",
@@ -392,6 +392,27 @@ static void test_foreign_files(void **state)
     assert_int_equal(all.count, 1);
     assert_string_equal(all.items[0].name + BACKUP_FOLDER_BYTES, name);
     store_list_free(&all);
+}
+
+/* A renamed manifest still protects its pages, also where it can't be decrypted under that name. */
+static void test_renamed_manifest(void **state)
+{
+    const struct store_key key = {0};
+    char name[BACKUP_NAME_BYTES], from[240], to[240];
+    struct store_list all;
+    for (int is_encrypted = 0; is_encrypted < 2; is_encrypted++) {
+        const struct store_options options = {.create = true, .key = is_encrypted ? &key : NULL};
+        store_close(store);
+        snprintf(from, sizeof(from), "%s/%d", place, is_encrypted);
+        assert_int_equal(store_open(from, &options, &why, &store), 0);
+        put_manifest(1000000, 0, name);
+        snprintf(from, sizeof(from), "%s/%d/backups/%s", place, is_encrypted, name);
+        snprintf(to, sizeof(to), "%s/%d/backups/keep", place, is_encrypted);
+        assert_int_equal(rename(from, to), 0);
+        assert_int_equal(backup_manifest_list(store, &why, &all), 0);
+        assert_int_equal(all.count, 1);
+        store_list_free(&all);
+    }
 }
 
 /* Leftovers of killed processes are eventually removed. Files still being written and foreign files
@@ -720,6 +741,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_prune, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_left_behind, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_foreign_files, open_place, close_place),
+        cmocka_unit_test_setup_teardown(test_renamed_manifest, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_prune_by_age, open_place, close_place),
         cmocka_unit_test(test_point_names),
         cmocka_unit_test_setup_teardown(test_points, open_place, close_place),
