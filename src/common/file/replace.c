@@ -41,8 +41,10 @@ static void inherit_access(const struct replacement *r, const struct stat *old)
 {
     MEM_AUTO char *acl = mem_alloc(XATTR_SIZE_MAX);
     mode_t mode = old->st_mode & ACCESSPERMS;
-    bool keeps_group =
-        fchown(r->fd, old->st_uid, old->st_gid) == 0 || fchown(r->fd, (uid_t)-1, old->st_gid) == 0;
+    struct stat now; /* a sandbox may forbid fchown(), although the group is right already */
+    bool keeps_group = fchown(r->fd, old->st_uid, old->st_gid) == 0 ||
+                       fchown(r->fd, (uid_t)-1, old->st_gid) == 0 ||
+                       (fstat(r->fd, &now) == 0 && now.st_gid == old->st_gid);
     ssize_t len = getxattr(r->target, ACL_ATTRIBUTE, acl, XATTR_SIZE_MAX);
     fremovexattr(r->fd, ACL_ATTRIBUTE); /* the directory's default */
     if (!keeps_group || (len > 0 && fsetxattr(r->fd, ACL_ATTRIBUTE, acl, (size_t)len, 0) < 0))

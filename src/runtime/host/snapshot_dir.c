@@ -66,17 +66,22 @@ static int remove_log_entry(const char *path, const struct stat *info, int type,
 }
 
 /* The first step makes the snapshot incomplete for `torc restore`. The identity goes last, so that
- * a removal which was killed is finished by a later one. */
-static void remove_snapshot(const char *path)
+ * a removal which was killed or has failed is finished by a later one. Returns whether it is done.
+ */
+static bool remove_snapshot(const char *path)
 {
     char name[PART_BYTES], staged[PART_BYTES];
     part(staged, path, "rocks.tmp"); /* RocksDB makes a checkpoint under this name, too */
+    nftw(staged, remove_entry, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
     rename(part(name, path, "rocks"), staged);
     nftw(staged, remove_entry, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
     nftw(part(name, path, "log"), remove_log_entry, OPEN_FILES_MAX, FTW_DEPTH | FTW_PHYS);
+    if (access(staged, F_OK) == 0 || access(part(name, path, "rocks"), F_OK) == 0)
+        return false;
     unlink(part(name, path, IDENTITY_FILE ".tmp"));
     unlink(part(name, path, IDENTITY_FILE));
     rmdir(path);
+    return true;
 }
 
 /* Returns a descriptor, or -1 if another process holds the lock. */
@@ -177,8 +182,8 @@ void snapshot_dir_prune(const char *parent, const struct snapshot_draft *newest,
         const char *path = found(&s, (oldest + i) % count);
         if (!is_own(path, s.node, false)) /* a server may have started there meanwhile */
             continue;
-        log_event(LOG_NOTICE, "snapshot_removed", "path=%s", path);
-        remove_snapshot(path);
+        if (remove_snapshot(path))
+            log_event(LOG_NOTICE, "snapshot_removed", "path=%s", path);
     }
     buffer_free(&s.paths);
 }

@@ -104,8 +104,9 @@ static int probe(const struct args *args, struct client *source, struct client *
     bool is_written = st == 0 && set.type != RESP_REPLY_ERROR;
     if (is_written)
         st = client_call(source, 2, (struct slice[]){slice_str("GET"), key}, failure, &got);
-    if (is_written && st == 0)
-        st = client_call(target, 2, (struct slice[]){slice_str("DEL"), key}, failure, &deleted);
+    struct failure ignored; /* the probe expires by itself */
+    if (is_written)
+        (void)client_call(target, 2, (struct slice[]){slice_str("DEL"), key}, &ignored, &deleted);
     const struct resp_reply *last = is_written ? &got : &set;
     if (st < 0 || last->type != RESP_REPLY_ERROR) {
         *ret_verdict = got.data != NULL ? SAME : DIFFERENT;
