@@ -123,6 +123,7 @@ void rocks_purge_list(rocksdb_t *db, void (*each)(void *ctx, const struct rocks_
             continue; /* compacted meanwhile */
         const rocksdb::UserCollectedProperties &own = table->second->user_collected_properties;
         auto sample = own.find(TIER_SAMPLE_NAME), runs = own.find(ROCKS_RUNS_NAME);
+        uint64_t ranges = table->second->num_range_deletions;
         const rocks_file file = {
             table->first.c_str(),
             f.level,
@@ -136,6 +137,7 @@ void rocks_purge_list(rocksdb_t *db, void (*each)(void *ctx, const struct rocks_
             f.oldest_blob_file_number,
             runs != own.end() ? reinterpret_cast<const rocks_run *>(runs->second.data()) : nullptr,
             runs != own.end() ? runs->second.size() / sizeof(rocks_run) : 0,
+            ranges > 0 && table->second->num_entries > ranges ? f.largest_seqno : 0,
         };
         each(ctx, &file);
     }

@@ -33,6 +33,8 @@ struct rocks_file {
     uint64_t oldest_blob; /* the number of the oldest blob file that it refers to; 0: none */
     const struct rocks_run *runs;
     size_t runs_count;
+    /* If it has both rows and range deletions, its highest sequence number; else 0. */
+    uint64_t ranges_sequence;
 };
 
 /* Calls `each` for every table; `file` is valid only during the call. Reads the footer of every

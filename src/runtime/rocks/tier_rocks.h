@@ -26,7 +26,8 @@ int tier_rocks_rewrite(struct tier *t, uint64_t older_than_s);
 #define TIER_ROCKS_PURGE_STOP 102 /* purge nothing at all */
 /* Rewrites, in the background, each file of which the policy would drop an estimated `percent` or
  * more. Skips files shared with a checkpoint. Call often, from one thread, with the current
- * threshold; does not block. now_ms must be monotonic. */
+ * threshold; does not block. now_ms must be monotonic. After drops of a tenth of the tier the
+ * threshold is at most 10 for ten minutes or more, unless tier_rocks_rewrite() is off. */
 void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms);
 /* The largest such share of a file that the last pass found. */
 unsigned tier_rocks_purgeable_percent(struct tier *t);

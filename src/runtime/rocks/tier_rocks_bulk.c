@@ -175,13 +175,14 @@ static void long_rows_wait(const struct rocks_bulk *b)
 
 /* Blocks of deleted files stay cached until the cache is full. So it is cleared once it holds twice
  * as much as all files together, uncompressed. */
-static void cache_clear_if_stale(struct tier_rocks *r)
+void rocks_cache_clear_if_stale(struct tier_rocks *r)
 {
     uint64_t cached = rocksdb_cache_get_usage(r->cache), raw[2];
-    if (cached < STALE_BYTES_MIN || cached / 2 < rocks_property(r, "rocksdb.total-sst-files-size"))
+    uint64_t files_bytes = rocks_property(r, "rocksdb.total-sst-files-size");
+    if (cached < STALE_BYTES_MIN || cached / 2 < files_bytes)
         return;
     rocks_files_sums(r, (const char *const[]){"raw key size=", "raw value size="}, 2, raw);
-    if (raw[0] > 0 && cached / 2 > raw[0] + raw[1]) /* 0: unknown */
+    if ((raw[0] > 0 || files_bytes == 0) && cached / 2 > raw[0] + raw[1]) /* 0: unknown */
         rocks_cache_clear(r->cache);
 }
 
@@ -196,7 +197,7 @@ static int bulk_ingest(struct rocks_bulk *b)
     atomic_store(&r->changed, true);
     atomic_store(&r->gets, 0);
     if (st == 0)
-        cache_clear_if_stale(r);
+        rocks_cache_clear_if_stale(r);
     return st;
 }
 
@@ -270,6 +271,7 @@ int rocks_drop_ranges(struct tier *t, const struct tier_range *ranges, size_t co
         rocks_bulk_abort(bulk);
         return st;
     }
+    rocks_purge_note_drop(r, ranges, count);
     st = rocks_bulk_finish(bulk);
     if (st != 0)
         return st;

@@ -35,6 +35,8 @@ struct rocks_purge {
     bool ages;        /* the pass also empties blob files that are due by their age */
     uint64_t aged_ms; /* when such a pass began last */
     uint64_t held_by; /* the oldest snapshot when a victim could not be emptied; 0: none */
+    _Atomic uint64_t dropped_bytes; /* in dropped ranges, since thorough passes last began */
+    atomic_uint thorough_passes;    /* so many more use the low threshold */
 };
 
 struct rocks_blobs {
@@ -116,6 +118,9 @@ void rocks_meta_key(struct buffer *out, struct slice name);
 bool rocks_may_forget(void *rocks, const char *key, size_t key_len, const char *value,
                       size_t value_len);
 void rocks_purge_wait(struct tier_rocks *r); /* for the end of a pass */
+/* Call it before the ranges are dropped, while their size is known. */
+void rocks_purge_note_drop(struct tier_rocks *r, const struct tier_range *ranges, size_t count);
+void rocks_cache_clear_if_stale(struct tier_rocks *r);
 
 /* Turns on blob files and the compaction filter. */
 void rocks_blobs_configure(struct tier_rocks *r, rocksdb_options_t *options);

@@ -6,6 +6,9 @@
  * overlap many last-level files, so their total is compared with the size of the whole tier. A pass
  * also rewrites the tables that refer to victims among the blob files (tier_rocks_blobs.c).
  *
+ * Dropped ranges are spread over many files, and often leave each below the usual threshold. So
+ * once they add up to a part of the tier, the next passes use a low one, even on a busy node.
+ *
  * A pass has a thread of its own, which waits while RocksDB's threads compact. */
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -19,9 +22,13 @@
 #include "rocks/tier_rocks_private.h"
 #include "rocks/tier_sample.h"
 
-#define PAUSE_MS      5000 /* between passes; below FULL_TRY_MS, so each try includes a pass */
-#define PAUSE_FILE_MS 10   /* extra pause per file that the last pass examined */
-#define AGE_PASSES    2    /* checks for aged blob files per rewrite_after_s */
+#define PAUSE_MS        5000 /* between passes; below FULL_TRY_MS, so each try includes a pass */
+#define PAUSE_FILE_MS   10   /* extra pause per file that the last pass examined */
+#define AGE_PASSES      2    /* checks for aged blob files per rewrite_after_s */
+
+#define DROPPED_PERCENT 10 /* of the tier: starts the thorough passes, and is their threshold */
+/* Ten minutes at least: blobs become garbage only once compactions have carried the range down. */
+#define THOROUGH_PASSES 120
 
 /* Sorts after all data rows and before the meta rows, whose compaction would flush the memtable. */
 static const uint8_t ROWS_END[] = {0xff, 0xfe};
@@ -29,7 +36,7 @@ static const uint8_t ROWS_END[] = {0xff, 0xfe};
 struct file {
     char *path;
     struct buffer first, last;
-    uint64_t bytes, oldest_blob;
+    uint64_t bytes, oldest_blob, ranges_sequence;
     int level;
     unsigned percent; /* estimated share of the file that can be dropped */
 };
@@ -76,6 +83,7 @@ static void file_add(void *ctx, const struct rocks_file *from)
         f->percent = TIER_ROCKS_PURGE_ANY; /* older build's file: worth a try on a full disk */
     f->percent += (100 - f->percent) * dropped_blobs_percent(p, from) / 100;
     f->oldest_blob = from->oldest_blob;
+    f->ranges_sequence = from->ranges_sequence;
 }
 
 static int best_first(const void *a, const void *b)
@@ -116,10 +124,20 @@ static void rewrite(const struct pass *p, const struct file *f, char **error)
                       (const char *)f->last.data, f->last.len, error);
 }
 
+/* A compaction leaves a deleted range in the last level only if a snapshot still sees its rows.
+ * The sample does not show them, and no later compaction need come. So the pass repeats that one.
+ */
+static bool was_held(const struct pass *p, const struct file *f)
+{
+    uint64_t snapshot = rocks_property(p->rocks, "rocksdb.oldest-snapshot-sequence");
+    return f->ranges_sequence != 0 && (snapshot == 0 || snapshot >= f->ranges_sequence);
+}
+
 static void purge_last_level(const struct pass *p, char **error)
 {
     for (const struct file *f = p->files; f < p->files + p->count && *error == NULL; f++)
-        if (f->level == p->last_level && is_worth(p, f->percent) && gives_space(f))
+        if (f->level == p->last_level && is_worth(p, was_held(p, f) ? 100 : f->percent) &&
+            gives_space(f))
             rewrite(p, f, error);
 }
 
@@ -198,6 +216,7 @@ static void *pass_run(void *argument)
         rocksdb_free(error); /* the tier may be closing */
     else
         rocks_status(r, error); /* reports any error; the next pass retries */
+    rocks_cache_clear_if_stale(r);
     pass_done(&p);
     r->purge.files = p.count;
     atomic_store(&r->purge.ended, true);
@@ -211,16 +230,44 @@ void rocks_purge_wait(struct tier_rocks *r)
     r->purge.runs = false;
 }
 
+void rocks_purge_note_drop(struct tier_rocks *r, const struct tier_range *ranges, size_t count)
+{
+    const struct tier_range all = {slice_str(""), slice_make(ROWS_END, sizeof(ROWS_END))};
+    MEM_AUTO uint64_t *sizes = mem_alloc(count * sizeof(*sizes));
+    uint64_t bytes = 0, all_bytes;
+    r->base.ops->sizes(&r->base, ranges, count, sizes);
+    for (size_t i = 0; i < count; i++)
+        bytes += sizes[i];
+    if (bytes == 0)
+        return;
+    r->base.ops->sizes(&r->base, &all, 1, &all_bytes);
+    bytes += atomic_fetch_add(&r->purge.dropped_bytes, bytes);
+    if (bytes * 100 < all_bytes * DROPPED_PERCENT)
+        return;
+    atomic_store(&r->purge.dropped_bytes, 0);
+    atomic_store(&r->purge.thorough_passes, THOROUGH_PASSES);
+}
+
+static unsigned threshold(struct tier_rocks *r, unsigned percent)
+{
+    bool thorough = atomic_load(&r->purge.thorough_passes) > 0 &&
+                    atomic_load(&r->blobs.rewrite_after_s) != 0 && percent != TIER_ROCKS_PURGE_STOP;
+    return thorough && percent > DROPPED_PERCENT ? DROPPED_PERCENT : percent;
+}
+
 void tier_rocks_purge(struct tier *t, unsigned percent, uint64_t now_ms)
 {
     struct tier_rocks *r = rocks_of(t);
     struct rocks_purge *purge = &r->purge;
     CHECK(percent >= TIER_ROCKS_PURGE_ANY);
-    atomic_store(&purge->percent, percent);
     if (atomic_exchange(&purge->ended, false)) {
         rocks_purge_wait(r);
         purge->next_ms = now_ms + PAUSE_MS + purge->files * PAUSE_FILE_MS;
+        if (atomic_load(&purge->thorough_passes) > 0) /* only this thread lowers it */
+            atomic_fetch_sub(&purge->thorough_passes, 1);
     }
+    percent = threshold(r, percent);
+    atomic_store(&purge->percent, percent);
     if (percent >= TIER_ROCKS_PURGE_NONE) /* no pass keeps it current */
         atomic_store(&purge->best_percent, 0);
     if (t->damage != NULL && atomic_load(&r->compact_later))

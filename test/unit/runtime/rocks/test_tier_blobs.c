@@ -273,6 +273,52 @@ static void test_little_free_space(void **state)
     expect_blobs(55);
 }
 
+/* Drops a keyspace's rows as a move does, which the policy does not know of. */
+static void drop(uint32_t keyspace)
+{
+    BUFFER_AUTO struct buffer from = {0}, to = {0};
+    const struct tier_range range = {row_of(&from, keyspace, 0), row_of(&to, keyspace + 1, 0)};
+    assert_int_equal(rocks_drop_ranges(f.tier, &range, 1), 0);
+    assert_int_equal(compact(), 0);
+}
+
+/* Puts keyspaces 1 to 20 into one blob file. */
+static void put_twenty(void)
+{
+    BUFFER_AUTO struct buffer row = {0}, value = {0};
+    struct tier_bulk *bulk;
+    assert_int_equal(rocks_bulk(f.tier, &bulk), 0);
+    for (uint8_t i = 0; i < ROWS; i++)
+        assert_int_equal(rocks_bulk_add(bulk, row_of(&row, 1 + i / 5, i), value_of(&value, i, 0)),
+                         0);
+    assert_int_equal(rocks_bulk_finish(bulk), 0);
+    assert_int_equal(compact(), 0);
+}
+
+static void test_drops_add_up_to_thorough_passes(void **state)
+{
+    put_twenty();
+    assert_int_equal(tier_rocks_rewrite(f.tier, 3600), 0);
+    drop(1);
+    assert_int_equal(rocks_of(f.tier)->purge.thorough_passes, 0);
+    drop(2);
+    drop(3);
+    assert_false(purge(TIER_ROCKS_PURGE_STOP));
+    assert_int_equal(tier_rocks_rewrite(f.tier, 0), 0);
+    assert_false(purge(TIER_ROCKS_PURGE_NONE));
+    expect_blobs(100);
+    assert_int_equal(tier_rocks_rewrite(f.tier, 3600), 0);
+    assert_true(purge(TIER_ROCKS_PURGE_NONE));
+    expect_blobs(85);
+
+    /* Afterwards the caller's threshold holds again. */
+    for (unsigned pass = 0; pass < 120; pass++)
+        purge(50);
+    put(30, ROWS, 0);
+    put(30, 30, RECORD_TOMBSTONE);
+    assert_false(purge(50));
+}
+
 static void test_dropped(void **state)
 {
     BUFFER_AUTO struct buffer from = {0}, to = {0};
@@ -437,6 +483,7 @@ int main(void)
         TEST(test_deleted),
         TEST(test_aged),
         TEST(test_little_free_space),
+        TEST(test_drops_add_up_to_thorough_passes),
         TEST(test_dropped),
         TEST(test_snapshot),
         TEST(test_checkpoint),

@@ -36,7 +36,7 @@ static uint64_t purge_before_ms(void *ctx)
 
 static bool keyspace_dropped(void *ctx, uint32_t keyspace)
 {
-    return ((struct fixture *)ctx)->dropped;
+    return keyspace == 1 && ((struct fixture *)ctx)->dropped;
 }
 
 static bool purge_tombstones(void *ctx)
@@ -267,6 +267,47 @@ static void test_dropped_generation(void **state)
     finish(&f);
 }
 
+static void purge_busy(struct fixture *f)
+{
+    purge(f, TIER_ROCKS_PURGE_NONE);
+}
+
+/* A quarter of a file, with a level between it and the deleted range. */
+static void test_dropped_minority(void **state)
+{
+    BUFFER_AUTO struct buffer row = {0}, value = {0}, end_row = {0};
+    const struct slice none = slice_make(NULL, 0);
+    struct prng p = prng_make(1);
+    struct fixture f = {0};
+    struct tier_bulk *bulk;
+    start(&f);
+    assert_int_equal(f.tier->ops->bulk(f.tier, &bulk), 0);
+    for (unsigned i = 0; i < 4 * ROWS; i++) {
+        buffer_clear(&row);
+        buffer_clear(&value);
+        row_key_encode(&row, 1, 0, 1 + i / ROWS, none);
+        buffer_printf(&row, "key%05u", i);
+        record_encode(&value, &(struct record){0});
+        while (value.len < VALUE_BYTES)
+            buffer_append_u64(&value, prng_u64(&p));
+        assert_int_equal(f.tier->ops->bulk_add(bulk, buffer_slice(&row), buffer_slice(&value)), 0);
+    }
+    assert_int_equal(f.tier->ops->bulk_finish(bulk), 0);
+    assert_int_equal(rocks_set_option(rocks_of(f.tier), "max_bytes_for_level_base", "100000"), 0);
+    assert_int_equal(tier_rocks_rewrite(f.tier, 3600), 0);
+    put(&f, 1, 1, 0, 0);
+    put(&f, 1, 1, 0, 0);
+    buffer_clear(&row);
+    row_key_encode(&row, 1, 0, 1, none);
+    row_key_encode(&end_row, 1, 0, 2, none);
+    f.dropped = true;
+    const struct tier_range range = {buffer_slice(&row), buffer_slice(&end_row)};
+    assert_int_equal(f.tier->ops->drop_ranges(f.tier, &range, 1), 0);
+    shrinks_to(&f, 7 * PART_BYTES / 2, purge_busy);
+    assert_true(live_bytes(&f) > 3 * PART_BYTES);
+    finish(&f);
+}
+
 static void test_close_during_pass(void **state)
 {
     struct fixture f = {.purge_before_ms = EXPIRE_MS + 1};
@@ -300,6 +341,27 @@ static void drop_partition(struct fixture *f, uint16_t partition)
 /* As when a snapshot is installed: a range without rows is dropped, and then filled. Its tombstone
  * gets sequence number 0, and begins a file above the last level (rocks_bugs.md). The second round
  * drops rows of the last level, which must stay deleted. */
+/* The snapshot of a scan or a copy keeps the rows through the compaction that the drop causes. */
+static void test_dropped_under_a_snapshot(void **state)
+{
+    struct fixture f = {0};
+    start(&f);
+    put(&f, 1, ROWS, 0, 0);
+    struct tier_snapshot *snapshot = f.tier->ops->snapshot(f.tier);
+    drop_partition(&f, 1);
+    for (int turn = 0; rocks_level0_files(rocks_of(f.tier)) > 0; turn++) {
+        assert_true(turn < WAIT_TURNS);
+        pause_turn();
+    }
+    uint64_t version = rocks_property(rocks_of(f.tier), "rocksdb.current-super-version-number");
+    purge_half(&f);
+    assert_int_equal(rocks_property(rocks_of(f.tier), "rocksdb.current-super-version-number"),
+                     version);
+    f.tier->ops->snapshot_release(f.tier, snapshot);
+    shrinks_to(&f, PART_BYTES / 10, purge_half);
+    finish(&f);
+}
+
 static void test_dropped_range_without_rows(void **state)
 {
     struct fixture f = {0};
@@ -367,6 +429,8 @@ int main(void)
         cmocka_unit_test(test_checkpoint_holds),
         cmocka_unit_test(test_deleted),
         cmocka_unit_test(test_dropped_generation),
+        cmocka_unit_test(test_dropped_minority),
+        cmocka_unit_test(test_dropped_under_a_snapshot),
         cmocka_unit_test(test_dropped_range_without_rows),
         cmocka_unit_test(test_drops_in_many_levels),
         cmocka_unit_test(test_close_during_pass),
