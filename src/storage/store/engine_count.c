@@ -200,6 +200,7 @@ void engine_counts_unknown(struct engine *e)
     list_foreach (node, &e->keyspaces) {
         struct engine_keyspace *k = list_entry(node, struct engine_keyspace, link);
         k->tally.unknown = true;
+        k->moved_ms = e->now_ms;
         if (k->recount != NULL)
             k->recount->since.unknown = true;
     }
@@ -275,10 +276,19 @@ void engine_count_cancel(struct engine *e, struct engine_count *count)
 
 /* --- asking now and then --- */
 
+/* The tally may be far off after a partition has come or gone. So the pause between counts ends
+ * early once there was no such move for as long as a count takes. */
+static bool has_rested(const struct engine *e, const struct engine_keyspace *k)
+{
+    return e->now_ms >= k->recount_from_ms ||
+           (k->moved_ms != 0 &&
+            e->now_ms >= k->moved_ms + k->recount_took_ms + ENGINE_COUNT_PAUSE_MS_MIN);
+}
+
 void engine_count_soon(struct engine *e, uint32_t keyspace)
 {
     struct engine_keyspace *k = engine_keyspace(e, keyspace);
-    if (e->tier != NULL && !known(e, k) && k->recount == NULL && e->now_ms >= k->recount_from_ms)
+    if (e->tier != NULL && !known(e, k) && k->recount == NULL && has_rested(e, k))
         k->recount_wanted = e->counts_asked = true;
 }
 
@@ -387,7 +397,8 @@ static void recount_run(struct work *work)
 /* A count takes no more than a small part of the time. */
 static void rest_from_recount(struct engine_keyspace *k, uint64_t begin_ms, uint64_t now_ms)
 {
-    uint64_t pause_ms = (now_ms - begin_ms) * ENGINE_COUNT_PAUSE_TIMES;
+    k->recount_took_ms = now_ms - begin_ms;
+    uint64_t pause_ms = k->recount_took_ms * ENGINE_COUNT_PAUSE_TIMES;
     k->recount_from_ms =
         now_ms + (pause_ms > ENGINE_COUNT_PAUSE_MS_MIN ? pause_ms : ENGINE_COUNT_PAUSE_MS_MIN);
 }
@@ -468,6 +479,7 @@ static struct engine_recount *recount_create(struct engine *e, struct engine_key
     list_init(&r->counts);
     list_splice_back(&r->counts, &k->counts);
     k->recount = r;
+    k->moved_ms = 0;
     k->recount_wanted = false;
     return r;
 }

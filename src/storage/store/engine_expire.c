@@ -14,6 +14,12 @@ void engine_expiry_watch(struct engine *e, struct engine_expiry *x)
     table_expire_within(e->table, x != NULL ? ENGINE_EXPIRY_WATCHED_MS : TABLE_EXPIRE_WITHIN_MS);
 }
 
+static enum table_verdict keep_value(struct engine *e, const struct record *record)
+{
+    e->shed.kept_bytes += record->value.len;
+    return TABLE_KEEP;
+}
+
 /* Handles an expired record, whose value is no longer needed. With a cold tier, the record stays as
  * a marker that hides the row on disk, and becomes a tombstone when flushed. */
 enum table_verdict engine_expired(void *ctx, const struct key *key, const struct record *record,
@@ -28,7 +34,7 @@ enum table_verdict engine_expired(void *ctx, const struct key *key, const struct
         if (e->expiry != NULL && e->expiry->late(e->expiry, key, record->expire_ms))
             return TABLE_LATER;
         engine_keyspace(e, key->keyspace)->tally.unknown = true;
-        return TABLE_KEEP;
+        return keep_value(e, record);
     }
     /* Expired change feed events do not count as expired keys. */
     e->counted.expired += !row_keyspace_is_nodes(key->keyspace);
@@ -36,7 +42,7 @@ enum table_verdict engine_expired(void *ctx, const struct key *key, const struct
     if (e->expiry != NULL)
         e->expiry->over(e->expiry, key, record->expire_ms, 0);
     if (engine_keeps_deleted(e, key->partition))
-        return TABLE_KEEP;
+        return keep_value(e, record);
     return e->tier == NULL ? TABLE_FORGET : TABLE_STRIP;
 }
 

@@ -108,6 +108,8 @@ struct engine_keyspace {
     struct engine_recount *recount;   /* under way, else NULL */
     bool recount_wanted;              /* by engine_count_soon() */
     uint64_t recount_from_ms;         /* which counts no sooner than this */
+    uint64_t recount_took_ms;         /* the duration of the last count */
+    uint64_t moved_ms;                /* when a partition last came or went uncounted; 0: none */
     bool recounted;                   /* at least once, or about to be */
     struct list_head counts;          /* struct count_wait, for the next recount */
     struct engine_part_tally **parts; /* by partition; NULL: it was never counted */
@@ -171,10 +173,12 @@ struct engine_reclaim {
 
 struct engine_shed {
     bool running;
-    uint64_t deaths;  /* deletes and expiries since the last run began */
-    uint64_t records; /* the fewest in the table since the last run ended */
-    uint64_t due_ms;  /* of the next check */
-    uint64_t lsn;     /* the run waits until this is flushed */
+    uint64_t deaths;        /* deletes and expiries since the last run began */
+    uint64_t kept_bytes;    /* of values that expired since then, and had to stay */
+    uint64_t checked_bytes; /* kept_bytes at the last check */
+    uint64_t records;       /* the fewest in the table since the last run ended */
+    uint64_t due_ms;        /* of the next check */
+    uint64_t lsn;           /* the run waits until this is flushed */
     uint64_t cursor;
 };
 

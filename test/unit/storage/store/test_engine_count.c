@@ -2,6 +2,7 @@
 #include <stdio.h>
 
 #include "store/engine_fixture.h"
+#include "store/engine_install.h"
 #include "store/engine_keyspaces.h"
 
 struct counter {
@@ -175,6 +176,52 @@ static void test_count_soon(void **state)
     engine_count_soon(f.e, SPACE);
     turns_and_work(&f);
     expect_known(&f, 10);
+    finish(&f);
+}
+
+static void on_cleared(struct engine_install *install, int st)
+{
+    assert_int_equal(st, 0);
+}
+
+static void clear_partition_of(struct fixture *f, const char *name)
+{
+    const uint16_t partition = key_in(SPACE, name).partition;
+    struct engine_install *install = engine_install_clear(
+        f->e, &partition, 1, &(struct engine_install_options){.done = on_cleared});
+    turns_and_work(f);
+    engine_install_free(install);
+}
+
+static int count_soon_after(struct fixture *f, uint64_t ms)
+{
+    uint64_t keys, expiring;
+    f->now_ms += ms;
+    turn(f);
+    engine_count_soon(f->e, SPACE);
+    turns_and_work(f);
+    return engine_count_known(f->e, SPACE, &keys, &expiring);
+}
+
+/* A count of a minute is followed by a pause of twenty, but not if partitions have moved. */
+static void test_counted_soon_after_the_last_move(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    put(&f, "a", "1");
+    put(&f, "b", "1");
+    put(&f, "c", "1");
+    flush(&f);
+    restart(&f);
+    engine_count_soon(f.e, SPACE);
+    turn(&f);
+    assert_int_equal(count_soon_after(&f, 60000), 0);
+    clear_partition_of(&f, "a");
+    assert_int_equal(count_soon_after(&f, 50000), ST_AGAIN);
+    clear_partition_of(&f, "b");
+    assert_int_equal(count_soon_after(&f, 50000), ST_AGAIN);
+    assert_int_equal(count_soon_after(&f, 30000), 0);
+    expect_known(&f, 1);
     finish(&f);
 }
 
@@ -524,6 +571,7 @@ int main(void)
         cmocka_unit_test(test_tree_bytes),
         cmocka_unit_test(test_count_steps_within_partition),
         cmocka_unit_test(test_count_stops),
+        cmocka_unit_test(test_counted_soon_after_the_last_move),
         cmocka_unit_test(test_count_failure_is_told),
         cmocka_unit_test(test_counts_end_when_flushes_failed_for_good),
         cmocka_unit_test(test_drop_frees_both),

@@ -111,6 +111,51 @@ static void test_runs_again_after_the_table_has_shrunk(void **state)
     finish(&f);
 }
 
+/* Writes a MiB in few keys that expire at once. */
+static void put_expiring_mib(struct fixture *f, const char *prefix, unsigned round)
+{
+    static const char value[16 << 10];
+    char name[32];
+    for (unsigned i = 0; i < 64; i++) {
+        snprintf(name, sizeof(name), "%s%u.%u", prefix, round, i);
+        put_value(f, name, slice_make(value, sizeof(value)), f->now_ms + 1);
+    }
+}
+
+static void test_kept_values_leave_after_their_expiry(void **state)
+{
+    struct fixture f;
+    start(&f, false);
+    engine_keep_deleted(f.e, key_in(SPACE, "quorum").partition, 0);
+    engine_partition(f.e, key_in(SPACE, "behind").partition)->judge_ms = f.now_ms;
+    put_expiring_mib(&f, "quorum", 0);
+    put_expiring_mib(&f, "quorum", 1);
+    assert_int_equal(pass_a_minute(&f).records, 0);
+    put_expiring_mib(&f, "behind", 0);
+    put_expiring_mib(&f, "behind", 1);
+    assert_int_equal(pass_a_minute(&f).records, 0);
+    assert_int_equal(peek(&f, "quorum0.0"), ST_COLD);
+    assert_int_equal(peek(&f, "behind0.0"), ST_COLD);
+    finish(&f);
+}
+
+static void test_steady_expiry_causes_no_early_flush(void **state)
+{
+    struct fixture f;
+    struct engine_stats stats;
+    start(&f, false);
+    engine_keep_deleted(f.e, key_in(SPACE, "quorum").partition, 0);
+    for (unsigned second = 0; second < 30; second++) {
+        if (second % 5 == 0)
+            put_expiring_mib(&f, "quorum", second);
+        f.now_ms += 1000;
+        turns_and_work(&f);
+    }
+    engine_stats(f.e, &stats);
+    assert_int_equal(stats.flushes, 0);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -118,6 +163,8 @@ int main(void)
         cmocka_unit_test(test_kept_and_unflushed_rows_stay),
         cmocka_unit_test(test_a_minority_of_dead_rows_causes_no_flush),
         cmocka_unit_test(test_runs_again_after_the_table_has_shrunk),
+        cmocka_unit_test(test_kept_values_leave_after_their_expiry),
+        cmocka_unit_test(test_steady_expiry_causes_no_early_flush),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
