@@ -72,6 +72,7 @@ struct quorum {
     bool blank;       /* its rows are lost, and no other replica has them */
     bool deaf;        /* for a backup: other owners' writes are dropped */
     bool ends;        /* it finishes its pending requests, then its rows are cleared */
+    bool keeps_rows;  /* quorum_keep_rows() */
     uint64_t written; /* number of puts that are in the log */
     struct quorum_mark marks[QUORUM_MARKS_MAX];
     unsigned marks_count;

@@ -45,6 +45,8 @@ bool quorum_is_blank(const struct quorum *q);
 /* The replica accepts no new requests, finishes the pending ones, and is removed with its rows.
  * Until then quorums_find() still returns it. */
 void quorums_destroy(struct groups *gs, uint32_t place);
+/* While this is on, a destroyed replica keeps its rows, unless they are damaged. */
+void quorum_keep_rows(struct quorum *q, bool keep);
 bool quorum_ends(const struct quorum *q);
 /* Whether the replica is being opened or waits for its first sync. It accepts requests as soon as
  * that I/O is done. */

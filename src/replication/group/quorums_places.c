@@ -122,6 +122,11 @@ void quorums_destroy(struct groups *gs, uint32_t place)
     quorum_busy(q);
 }
 
+void quorum_keep_rows(struct quorum *q, bool keep)
+{
+    q->keeps_rows = keep;
+}
+
 bool quorum_ends(const struct quorum *q)
 {
     return q->ends;
@@ -139,7 +144,8 @@ bool quorum_end(struct quorum *q)
     replica_free(q->replica);
     quorum_lost_stop(q);
     q->replica = NULL;
-    if (groups_clear(q->of, (uint16_t)q->place) != 0)
+    if ((q->keeps_rows && !groups_damaged(q->of, (uint16_t)q->place)) ||
+        groups_clear(q->of, (uint16_t)q->place) != 0)
         return false;
     quorum_free(q);
     return true;

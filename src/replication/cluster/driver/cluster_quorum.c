@@ -12,8 +12,10 @@
 #include "base/status.h"
 #include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
+#include "cluster/driver/cluster_vacant.h"
 #include "cluster/view/cluster_look.h"
 #include "group/quorums.h"
+#include "store/engine_image.h"
 
 static uint64_t replica_in(const struct ring_set *set, uint64_t self)
 {
@@ -57,6 +59,17 @@ bool cluster_quorum_is_first(const struct cluster_view *view, const struct ring_
     return false;
 }
 
+/* Whether the rows of a former replica stay for a backup. A new keyspace does not wait for that. */
+static bool waits_for_backup(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
+{
+    uint64_t self = cs->shard->view->self;
+    if (row == NULL || ring_set_has_node(&row->owners, self))
+        return false;
+    return ring_set_has_node(&row->other, self)
+               ? cluster_vacant_delays_return(cs, place)
+               : engine_has_image(cs->shard->engine, (uint16_t)place);
+}
+
 bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
 {
     const struct cluster_view *view = cs->shard->view;
@@ -79,6 +92,7 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
         return false;
     quorum_set_first(q, row != NULL && quorum_id(q) == own && cluster_quorum_is_first(view, row));
     if (row == NULL || quorum_id(q) != own) {
+        quorum_keep_rows(q, waits_for_backup(cs, place, row));
         /* Keep a replica that is newer than this view. */
         if (quorum_id(q) <= cluster_state_replica_last(view->state))
             quorums_destroy(gs, place);
