@@ -5,6 +5,7 @@ import time
 
 from cluster import fields
 from mistakes import checks
+from mistakes.backups import Archive, Create
 from mistakes.data import Export, take_snapshot
 from mistakes.site import MEMBER_NAMES, MEMBERS_MAX, MEMBERS_MIN, SNAPSHOTS_KEPT, WAIT_S
 from mistakes.step import (ANY, BESIDE, EMPTY, KILLED, NODE_DOWN, OLDER_COPY, REPEATED, RIGHTLY, SERVER_CLOCK, SNAPSHOT, WRONG_FOLDER,
@@ -18,7 +19,7 @@ PAIRS_DB = 21
 
 def leave_running(site, seconds=UNNOTICED_S):
     """What must not happen gets its time to happen."""
-    site.script.append("sleep %d" % seconds)
+    site.script.append("sleep %g" % seconds)
     time.sleep(seconds)
 
 
@@ -310,7 +311,7 @@ class Change(Step):
     finishes_when_repeated = False  # the cluster may have finished it meanwhile, and then knows no such node
 
     def companions(self):
-        return [None, Export]
+        return [None, Export, Create, Archive]
 
     def listed(self):
         return eventually(self.server.member_names, seconds=WAIT_S)
@@ -428,11 +429,14 @@ class Rebuild(Remove):
 
     name = "cluster rebuild"
 
-    def change(self):
+    def create_pairs(self):
         self.site.must(self.server, "KEYSPACE", "CREATE", "pairs", "REPLICAS", 2, "DB", PAIRS_DB)
         self.pairs = {(PAIRS_DB, "pair:%d" % i) for i in range(100)}
         eventually(self.server.pipeline, [("SET", key, key) for _, key in self.pairs], PAIRS_DB, seconds=WAIT_S)
         self.site.settle()
+
+    def change(self):
+        self.create_pairs()
         self.victim.stop()
         wait_dead(self.site, self.victim)
         return ["cluster", "rebuild", self.called, "force"]
@@ -446,4 +450,84 @@ class Rebuild(Remove):
         self.site.must(self.server, "KEYSPACE", "DROP", "pairs")
 
 
-STEPS = [Start, StartMember, AcceptMovedData, StartScratch, Bootstrap, EmptyDirectory, Stop, Join, Leave, Remove, Replace, Rebuild]
+class Drain(Step):
+    """A node gets weight 0, and frees all its partitions. Then they return to it. With a mistake, that overlaps the moves or the freeing."""
+
+    name = "cluster weight"
+    mistakes = (RIGHTLY, REPEATED, KILLED, BESIDE, NODE_DOWN)
+    needs_cluster = True
+
+    def play(self):
+        site = self.site
+        resize(site, self.rng, MEMBERS_MIN + 1, MEMBERS_MAX)
+        victim, self.server = pick_member(site, self.rng), self.service.server
+        for _ in range(3 if self.mistake == REPEATED else 1):
+            site.must(self.server, "cluster", "weight", victim.name, 0)
+            if self.mistake == BESIDE:
+                Create(site, self.rng, RIGHTLY, self.service).play()
+            if self.mistake != RIGHTLY:
+                leave_running(site, round(self.rng.uniform(0, 5), 1))
+            if self.mistake in (KILLED, NODE_DOWN):
+                down = victim if self.mistake == KILLED else site.cluster.servers[1]
+                down.kill()
+                down.start()
+            if self.mistake != REPEATED:
+                site.settle()
+                wait_for("%s counts no keys any more" % victim.name, lambda: b"db0:" not in victim.ask("INFO", "keyspace"), WAIT_S, 0.2)
+            site.must(self.server, "cluster", "weight", victim.name, 100)
+        site.settle()
+
+
+class RemoveBesideDead(Remove):
+    """Two nodes of a zone with three are dead, and are removed one after the other."""
+
+    name = "cluster remove in a zone with two dead nodes"
+    mistakes = (RIGHTLY, REPEATED, KILLED)
+    sizes = MEMBERS_MAX, MEMBERS_MAX
+    zones = "abccc"
+
+    def assign_zones(self):
+        for server, zone in zip(self.service.servers, self.zones):
+            self.site.must(self.server, "cluster", "zone", server.name, zone)
+        self.site.settle()
+
+    def lose_two(self):
+        self.second = self.service.servers[-2]
+        for server in self.second, self.victim:
+            server.kill()
+        for server in self.second, self.victim:
+            wait_dead(self.site, server)
+
+    def change(self):
+        self.assign_zones()
+        self.lose_two()
+        return ["cluster", "remove", self.called]
+
+    def finish(self):
+        super().finish()
+        if self.second.name in self.listed():
+            self.site.must(self.server, "cluster", "remove", self.second.name, "--watch")
+        self.service.servers.remove(self.second)
+        self.second.snapshots = []
+        for server in self.service.servers:
+            self.site.must(self.server, "cluster", "zone", server.name, "")
+
+
+class RebuildZone(RemoveBesideDead, Rebuild):
+    """The keyspace with two replicas loses a whole zone."""
+
+    name = "cluster rebuild zone"
+    zones = "abbcc"
+
+    def change(self):
+        self.assign_zones()
+        self.create_pairs()
+        self.lose_two()
+        return ["cluster", "rebuild", "zone", "c", "force"]
+
+    def done(self, command):
+        check(not {self.victim.name, self.second.name} & set(self.listed()), "the zone still has members: %s", command.said)
+
+
+STEPS = [Start, StartMember, AcceptMovedData, StartScratch, Bootstrap, EmptyDirectory, Stop, Join, Leave, Remove, Replace, Rebuild, Drain,
+         RemoveBesideDead, RebuildZone]
