@@ -152,10 +152,16 @@ int overlap_check(const struct args *args, struct client *source, const char *da
     if (st == 0 && verdict != SAME && args->follow && from.is_torc)
         return failure_set(failure, ST_UNSUPPORTED,
                            "the source can't be followed: it is a Torc. Leave out --follow.");
-    if (st == 0 && verdict == UNKNOWN && !args->dry_run && !args->follow)
+    if (st == 0 && verdict == UNKNOWN && !args->dry_run && !args->follow && !args->verify)
         st = probe(args, source, target, failure, &verdict);
     if (st < 0 || verdict != SAME)
         return st;
+    if (args->verify && !args->follow) {
+        fputs("torc: WARNING: the source is the target, so it is compared with itself. Name the "
+              "target with -h and -p.\n",
+              stderr);
+        return 0;
+    }
     return failure_set(
         failure, ST_INVALID,
         "the source is the target: both are keyspace %s of one %s. Name the target "

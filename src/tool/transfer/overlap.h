@@ -11,6 +11,7 @@
 #include "client/client.h"
 
 /* `database` is that of the source's current node, and must be selected unless this is for
- * --follow. Neither that nor a dry run writes a probe. A dry run may have no target. */
+ * --follow or --verify. These and a dry run write no probe. A dry run may have no target. --verify
+ * alone harms nothing, and gets a warning. */
 int overlap_check(const struct args *args, struct client *source, const char *database,
                   struct client *target, struct failure *failure);

@@ -108,13 +108,7 @@ static int begin_move(struct move *m, struct failure *failure)
 static int run_move(struct move *m, struct failure *failure)
 {
     struct failure why;
-    char database[16];
-    snprintf(database, sizeof(database), "%d", m->url.keyspace);
-    /* First, since mirror_begin() advises flushing a target that holds keys. */
-    int st =
-        overlap_check(m->args, &m->source->client, database, m->mirror.applier.client, failure);
-    if (st == 0)
-        st = mirror_begin(&m->mirror, failure);
+    int st = mirror_begin(&m->mirror, failure);
     if (st < 0)
         return st;
     left_behind_tell(&m->source->client, m->mirror.applier.client);
@@ -220,7 +214,12 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
     if (st < 0)
         return st;
     m->mirror.only_database = m->url.keyspace;
-    st = args->follow ? run_move(m, failure) : 0;
+    char database[16];
+    snprintf(database, sizeof(database), "%d", m->url.keyspace);
+    /* First, since mirror_begin() advises flushing a target that holds keys. */
+    st = overlap_check(args, &m->source->client, database, target, failure);
+    if (st == 0 && args->follow)
+        st = run_move(m, failure);
     if (st < 0 || !args->verify)
         return st;
     if (m->masters == NULL)
