@@ -134,12 +134,48 @@ static void test_loss_alone_gets_no_verdicts(void **state)
     world_free(w);
 }
 
+/* Node 1 dies and node 2 is cut off for a moment, which starts a call. Ten more die soon after. */
+static void test_deaths_after_a_call_without_verdict(void **state)
+{
+    struct member_limits limits = member_limits_default();
+    uint64_t one_us = 0, many_us = 0;
+    for (uint64_t seed = 1; seed <= 20; seed++) {
+        struct deaths d = {.w = world_new(seed)};
+        d.mw = member_world_new(d.w, 30, &limits);
+        member_world_watch(d.mw, count_death, &d);
+        for (unsigned i = 1; i <= 30; i++)
+            member_world_start(d.mw, i);
+        assert_true(world_run_until(d.w, world_now_us(d.w) + 90 * SECOND_US));
+        member_world_stop(d.mw, 1);
+        member_world_side(d.mw, 2, 1);
+        for (struct member_status s = {0}; s.states[MEMBER_ALIVE] != 28;) {
+            assert_true(world_run_until(d.w, world_now_us(d.w) + SECOND_US / 10));
+            member_status(member_world_core(d.mw, 3), &s);
+        }
+        assert_true(world_run_until(d.w, world_now_us(d.w) + SECOND_US / 2));
+        member_world_side(d.mw, 2, 0);
+        assert_true(world_run_until(d.w, world_now_us(d.w) + 3 * SECOND_US));
+        uint64_t began_us = world_now_us(d.w), alone_us = seen_us(seed, 30, 1, 0);
+        for (unsigned i = 21; i <= 30; i++)
+            member_world_stop(d.mw, i);
+        assert_true(world_run_until(d.w, began_us + 90 * SECOND_US));
+        assert_in_range(d.right, 11 * 19, 11 * 19 + 10); /* the ten may see node 1 die */
+        one_us += alone_us;
+        many_us += d.last_us - began_us;
+        member_world_free(d.mw);
+        world_free(d.w);
+    }
+    print_message("mean: %d ms; one: %d ms\n", (int)(many_us / 20000), (int)(one_us / 20000));
+    assert_in_range(many_us, 0, one_us * 5 / 4);
+}
+
 static void count_majority_death(void *ctx, unsigned at, const struct member *m)
 {
     *(unsigned *)ctx += at > 5 && m->id > 5 && m->state == MEMBER_DEAD;
 }
 
-/* Five nodes are cut off, and return at about the time when they declare the other ten dead. */
+/* Five nodes are cut off, and return at about the time when they declare the other ten dead. The
+ * ten believe any rumour of death at once, as older builds do. */
 static void test_a_returning_zone_kills_no_other_node(void **state)
 {
     struct member_limits limits = member_limits_default();
@@ -171,6 +207,7 @@ int main(void)
         cmocka_unit_test(test_many_deaths_are_seen_as_soon_as_one),
         cmocka_unit_test(test_loss_beside_many_deaths_kills_no_survivor),
         cmocka_unit_test(test_loss_alone_gets_no_verdicts),
+        cmocka_unit_test(test_deaths_after_a_call_without_verdict),
         cmocka_unit_test(test_a_returning_zone_kills_no_other_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

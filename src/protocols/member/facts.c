@@ -9,6 +9,10 @@
  * with min = alpha * log10(members) * probe interval and max = beta * min: one who is slow himself,
  * and so alone with his suspicion, gives others long to refute it.
  *
+ * A node that suspects half of the members or more may be cut off itself. It does not gossip the
+ * deaths that follow: if the network healed just then, the others would believe them of each other.
+ * Full syncs do carry them, but a receiver takes those only as suspicions.
+ *
  * Two rules are those of HashiCorp's memberlist: `wanted` is alpha - 2, or 0 with too few members
  * to confirm; and a node that declares itself dead has left. */
 #include "base/check.h"
@@ -16,8 +20,6 @@
 #include "base/status.h"
 #include "member/member_private.h"
 #include "wire/frame.h"
-
-#define REFUTE_PERIODS 2 /* of a suspicion here, before a rumour of death is believed */
 
 /* --- suspicions --- */
 
@@ -74,7 +76,7 @@ static void suspicion_begin(struct member_core *c, struct peer *p, uint64_t by)
     unsigned wanted = c->limits.suspicion_mult - 2;
     p->suspected_us = member_now_us(c);
     p->confirmations = 0;
-    p->last_word = false;
+    p->last_word = p->doubted = false;
     p->confirmations_wanted = (uint8_t)(others < wanted ? 0 : wanted);
     p->by[0] = by;
     p->timer.fire = suspicion_end;
@@ -92,6 +94,15 @@ static void suspicion_confirm(struct member_core *c, struct peer *p, uint64_t by
     p->by[++p->confirmations] = by;
     member_rumour_add(c, p, by);
     suspicion_arm(c, p);
+}
+
+static void doubt_suspicions(struct member_core *c)
+{
+    if (member_count_active(c) < ROLL_MEMBERS_MIN ||
+        2 * c->states[MEMBER_SUSPECT] < member_count_active(c))
+        return;
+    for (size_t i = 0; i < c->order_len; i++)
+        c->order[i]->doubted = true;
 }
 
 /* --- about this node --- */
@@ -232,6 +243,7 @@ void member_fact_suspect(struct member_core *c, const struct member_message_susp
     suspicion_begin(c, p, s->by);
     member_rumour_add(c, p, s->by);
     member_out_changed(c, p);
+    doubt_suspicions(c);
     if (c->states[MEMBER_SUSPECT] > 1)
         member_roll_call(c);
 }
@@ -239,16 +251,6 @@ void member_fact_suspect(struct member_core *c, const struct member_message_susp
 static void forget(struct member_core *c, struct member_timer *timer)
 {
     member_peer_remove(c, container_of(timer, struct peer, timer));
-}
-
-/* After a roll call, nodes that are cut off declare all others dead at one moment. If the network
- * heals just then, those must have time to refute it. */
-static bool is_sudden(const struct member_core *c, const struct peer *p, uint64_t by)
-{
-    if (by == c->self->m.id || c->order_len + 1 < ROLL_MEMBERS_MIN)
-        return false;
-    return p->m.state == MEMBER_ALIVE || member_now_us(c) - p->suspected_us <
-                                             REFUTE_PERIODS * MS_US * c->limits.probe_interval_ms;
 }
 
 void member_fact_dead(struct member_core *c, const struct member_message_dead *d,
@@ -264,17 +266,19 @@ void member_fact_dead(struct member_core *c, const struct member_message_dead *d
         return;
     if (p->m.state == to || p->m.state == MEMBER_LEFT)
         return;
-    if (to == MEMBER_DEAD && (synced_by != 0 || is_sudden(c, p, d->by))) {
+    if (to == MEMBER_DEAD && synced_by != 0) {
         /* It gets a last word, as in memberlist's full syncs. */
-        struct member_message_suspect s = {d->node, d->boot, d->incarnation,
-                                           synced_by != 0 ? synced_by : d->by};
+        struct member_message_suspect s = {d->node, d->boot, d->incarnation, synced_by};
         member_fact_suspect(c, &s);
         return;
     }
+    bool doubted = to == MEMBER_DEAD && p->m.state == MEMBER_SUSPECT && p->doubted;
     p->m.incarnation = d->incarnation;
     member_peer_move(c, p, to);
     p->timer.fire = forget;
     member_timer_arm(c, &p->timer, c->limits.dead_keep_s * UINT64_C(1000000));
     member_rumour_add(c, p, d->by);
+    if (doubted)
+        member_rumour_drop(c, p);
     member_out_changed(c, p);
 }

@@ -14,7 +14,8 @@
  * many answer only late. This node or the network may then be at fault, and probes decide. So a
  * verdict has more evidence than a failed probe, and the suspicion lasts as long as any other.
  *
- * The pause between calls grows with the cluster, so their average traffic does not. A call uses
+ * The pause between calls grows with the cluster, so their average traffic does not. It is shorter
+ * after a call that nearly all have answered, since more failures may follow the first. A call uses
  * only the messages of probes, which older builds answer. */
 #include "member/member_private.h"
 
@@ -24,6 +25,7 @@
 #define PROMPT_PER_LATE    8 /* with fewer prompt answers for each late one, packets are lost */
 #define PAUSE_PERIODS      4 /* and one more for each MEMBERS_PER_PERIOD */
 #define MEMBERS_PER_PERIOD 4
+#define SHORT_PER_PAUSE    4
 
 static bool is_silent(const struct member_core *c, const struct peer *p)
 {
@@ -86,6 +88,12 @@ static void suspect(struct member_core *c, struct peer *p)
     }
 }
 
+static uint64_t pause_us(const struct member_core *c)
+{
+    uint64_t periods = PAUSE_PERIODS + member_count_active(c) / MEMBERS_PER_PERIOD;
+    return periods * c->limits.probe_interval_ms * MS_US;
+}
+
 static bool goes_on(struct member_core *c)
 {
     unsigned silent = 0, answered = 0;
@@ -96,13 +104,16 @@ static bool goes_on(struct member_core *c)
     if (c->roll.round == 1)
         c->roll.prompt = answered;
     unsigned late = answered > c->roll.prompt ? answered - c->roll.prompt : 0;
-    return silent >= SILENT_MIN && c->roll.prompt > 0 && late * PROMPT_PER_LATE <= c->roll.prompt;
+    if (c->roll.prompt == 0 || late * PROMPT_PER_LATE > c->roll.prompt)
+        return false;
+    if (silent < SILENT_MIN)
+        c->roll.next_us = member_now_us(c) + pause_us(c) / SHORT_PER_PAUSE;
+    return silent >= SILENT_MIN;
 }
 
 static void run_round(struct member_core *c, struct member_timer *timer)
 {
-    uint64_t periods = PAUSE_PERIODS + member_count_active(c) / MEMBERS_PER_PERIOD;
-    c->roll.next_us = member_now_us(c) + periods * c->limits.probe_interval_ms * MS_US;
+    c->roll.next_us = member_now_us(c) + pause_us(c);
     if (c->roll.round == 0)
         c->roll.began_us = member_now_us(c);
     else if (!goes_on(c))
