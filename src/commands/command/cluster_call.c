@@ -184,26 +184,32 @@ static const struct ring_member *find(const struct cluster_view *view, struct sl
 }
 
 static const struct ring_member *find_or_reply(struct call *c, const struct cluster_view *view,
-                                               struct slice called, bool strict)
+                                               struct slice called, bool strict, const char *hint)
 {
     unsigned like;
     const struct ring_member *m = find(view, called, strict, &like);
     int shown = (int)(called.len < 64 ? called.len : 64);
     if (m == NULL)
-        reply_error(c, "ERR %s member of the cluster is called '%.*s': CLUSTER STATUS lists them",
-                    like > 1 ? "more than one" : "no", shown, (const char *)called.data);
+        reply_error(c, "ERR %s member of the cluster is called '%.*s': CLUSTER STATUS lists them%s",
+                    like > 1 ? "more than one" : "no", shown, (const char *)called.data, hint);
     return m;
 }
 
 const struct ring_member *cluster_look_named(struct call *c, const struct cluster_view *view, int i)
 {
-    return find_or_reply(c, view, call_arg(c, i), false);
+    return find_or_reply(c, view, call_arg(c, i), false, "");
 }
 
 const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
                                               struct slice called)
 {
-    return find_or_reply(c, view, called, true);
+    return find_or_reply(c, view, called, true, "");
+}
+
+const struct ring_member *cluster_look_hinted(struct call *c, const struct cluster_view *view,
+                                              struct slice called, const char *hint)
+{
+    return find_or_reply(c, view, called, true, hint);
 }
 
 const struct ring_member *cluster_look_find(const struct cluster_view *view, struct slice called)

@@ -28,6 +28,9 @@ const struct ring_member *cluster_look_named(struct call *c, const struct cluste
  * in a chosen name ("n1" for n10), nor be a prefix of an id that looks like the members' names. */
 const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
                                               struct slice called);
+/* As cluster_look_called(), and appends `hint` to the error. */
+const struct ring_member *cluster_look_hinted(struct call *c, const struct cluster_view *view,
+                                              struct slice called, const char *hint);
 /* As cluster_look_called(), but replies nothing. */
 const struct ring_member *cluster_look_find(const struct cluster_view *view, struct slice called);
 /* The one member whose client or peer address is "host:port"; NULL: none. No name is resolved. */

@@ -6,7 +6,8 @@
  * unreachable ones. FORCE needs the names, and is refused while any of these nodes may be alive.
  *
  * FORCE checks all nodes together, and then declares them dead in batches that fit a command of the
- * cluster log. If that is interrupted, the same command declares the others. */
+ * cluster log. If that is interrupted, a second command declares the others. A name of no
+ * member is always refused: a node that is gone since can't be told from a typo. */
 #include <stdio.h>
 
 #include "admin/cluster_change.h"
@@ -27,7 +28,6 @@ static bool is_forced(struct call *c)
 struct rebuild {
     struct cluster_lost lost;
     bool resumes;        /* an earlier command has declared only some of the nodes dead */
-    unsigned unknown;    /* names of no member, which only a resumed rebuild accepts */
     unsigned partitions; /* that have no majority without all the nodes */
     unsigned batches;    /* that the cluster log has taken */
     unsigned next;       /* the first node of `lost` that no batch has covered */
@@ -72,7 +72,7 @@ static bool add_zone(struct call *c, const struct cluster_view *view, int i,
 /* Fills a zeroed `r`. Returns false after an error reply. */
 static bool parse(struct call *c, const struct cluster_view *view, struct rebuild *r)
 {
-    int end = c->argc - is_forced(c), first_unknown = 0;
+    int end = c->argc - is_forced(c);
     bool many = end - 2 > (int)RING_REPLICAS_MAX;
     if (end == 2 && is_forced(c)) {
         reply_error(c, "ERR name the nodes that are gone for good: CLUSTER REBUILD lists them");
@@ -83,24 +83,24 @@ static bool parse(struct call *c, const struct cluster_view *view, struct rebuil
         r->lost = cluster_outlook_unreachable(&facts);
     }
     for (int i = 2; i < end; i++) {
-        const struct ring_member *m = cluster_look_find(view, call_arg(c, i));
         if (is_zone(c, view, i, end)) {
             many = true;
             if (!add_zone(c, view, ++i, &r->lost))
                 return false;
-        } else if (m != NULL) {
-            cluster_lost_add(&r->lost, m->id);
-        } else if (r->unknown++ == 0) {
-            first_unknown = i;
+            continue;
         }
+        const struct ring_member *m =
+            cluster_look_hinted(c, view, call_arg(c, i),
+                                ". CLUSTER REBUILD without names lists the nodes that are left");
+        if (m == NULL)
+            return false;
+        cluster_lost_add(&r->lost, m->id);
     }
     unsigned dead = 0;
     for (unsigned i = 0; i < r->lost.count; i++)
         dead += is_declared(view, r->lost.list[i]);
-    /* Nodes of the first batch may have been forgotten since, and even all of them. */
-    r->resumes = many && (dead > 0 || r->unknown >= RING_REPLICAS_MAX) && dead < r->lost.count;
-    return r->unknown == 0 || r->resumes ||
-           cluster_look_called(c, view, call_arg(c, first_unknown)) != NULL;
+    r->resumes = many && dead > 0 && dead < r->lost.count;
+    return true;
 }
 
 /* --- listing --- */
@@ -339,16 +339,13 @@ static void declare_batch(struct call *c, const struct cluster_view *view, struc
     cluster_change_step(c, &command, declared, r, sizeof(*r));
 }
 
-static void reply_begun(struct call *c, const struct rebuild *r, unsigned partitions)
+static void reply_begun(struct call *c, unsigned partitions)
 {
     char text[192];
-    int len = snprintf(
+    snprintf(
         text, sizeof(text),
         "OK: %u %s being rebuilt, and the lost nodes removed: CLUSTER MOVES shows the progress",
         COUNTED(partitions, "partition is", "partitions are"));
-    if (r->unknown > 0)
-        snprintf(text + len, sizeof(text) - (size_t)len, ". Skipped %u %s of no current member",
-                 COUNTED(r->unknown, "name", "names"));
     reply_status(c, text);
 }
 
@@ -377,7 +374,7 @@ static void declared(struct call *c, int st, const struct cluster_result *result
         return;
     const char *alive = find_alive(view, &r->lost, r->next);
     if (!has_more(view, r))
-        reply_begun(c, r, r->batches == 1 ? (unsigned)result->value : r->partitions);
+        reply_begun(c, r->batches == 1 ? (unsigned)result->value : r->partitions);
     else if (alive != NULL)
         reply_unfinished(c, "a node is alive again: ", alive);
     else if (cluster_obstacle(c, obstacle))

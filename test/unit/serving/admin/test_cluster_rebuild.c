@@ -224,7 +224,28 @@ static void test_resumes_after_disconnect(void **state)
     fake_drive(0);
     fake_publish();
     assert_int_equal(count_removing(), 0); /* the seven are forgotten */
-    expect_in("CLUSTER REBUILD " NORTH " FORCE", "Skipped 7 names of no current member");
+    expect_in("CLUSTER REBUILD " NORTH " FORCE", "without names lists the nodes that are left");
+    const char *advice = strstr(ask_text("CLUSTER REBUILD"), "Then CLUSTER REBUILD");
+    char command[64];
+    assert_non_null(advice);
+    advice += strlen("Then ");
+    snprintf(command, sizeof(command), "%.*s", (int)(strstr(advice, " rebuilds") - advice), advice);
+    expect_in(command, "+OK");
+    check_north_rebuilt(stopped);
+}
+
+static void test_resumes_only_with_known_names(void **state)
+{
+    unsigned stopped = lose_north();
+    begin_held("CLUSTER REBUILD " NORTH " FORCE\r\n");
+    fake_disconnect(client);
+    fake_log_answer();
+    client = fake_connect(node, 0);
+    expect_in("CLUSTER REBUILD " NORTH " n16", "-ERR no member of the cluster is called 'n16'");
+    expect_in("CLUSTER REBUILD " NORTH " n16 FORCE", "is called 'n16'");
+    expect_in("CLUSTER REBUILD " NORTH " n FORCE", "-ERR more than one member");
+    assert_int_equal(count_removing(), RING_REPLICAS_MAX);
+    expect_in("CLUSTER REBUILD " NORTH " FORCE", "+OK");
     check_north_rebuilt(stopped);
 }
 
@@ -276,6 +297,7 @@ int main(void)
         THREE(test_many),
         THREE(test_many_are_checked_together),
         THREE(test_resumes_after_disconnect),
+        THREE(test_resumes_only_with_known_names),
         THREE(test_log_fails_between_batches),
         THREE(test_node_returns_between_batches),
         THREE(test_node_called_zone),
