@@ -122,12 +122,17 @@ uint64_t cluster_doubtful(const struct cluster_facts *f, unsigned place)
     return cluster_view_quorum(f->view, place) ? lags >> NODE_DOUBT_SHIFT : 0;
 }
 
+bool cluster_row_joint(const struct ring_row *row)
+{
+    return row->stage == RING_JOINT || row->stage == RING_READ_NEW;
+}
+
 /* A joint stage needs majorities of both sets. If `without` is a working node, doubtful replicas
  * don't count, because reads must also survive its stop. */
 static bool row_stands(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
                        uint64_t without, bool roomy)
 {
-    bool joint = row->stage == RING_JOINT || row->stage == RING_READ_NEW;
+    bool joint = cluster_row_joint(row);
     uint64_t late = late_owners(f, place) | refusing(f, place, &row->owners) |
                     (cluster_acks(f, without) ? cluster_doubtful(f, place) : 0);
     for (unsigned i = 0; row->stage == RING_REBUILD && i < row->owners.count; i++) {

@@ -47,6 +47,8 @@ bool cluster_disk_full(const struct cluster_facts *f, uint64_t node);
  * message delays could explain the offset, or if this node's clock is wrong. */
 int64_t cluster_clock_far_ms(const struct cluster_facts *f, uint64_t node);
 
+/* Whether the replicas in row->other vote, so that both sets need a majority. */
+bool cluster_row_joint(const struct ring_row *row);
 /* Whether the partition, or the cluster log, has a majority that can acknowledge writes, not
  * counting the node `without` (0: count all). cluster_row_grows() also requires free disk space. */
 bool cluster_row_acks(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
@@ -84,7 +86,7 @@ struct cluster_risk {
     uint64_t draining; /* another member that accepts no leaderships; 0: none */
     /* partitions left without a writable majority; place of the first */
     unsigned partitions, first;
-    unsigned own; /* those of `partitions` of which the member has a replica */
+    unsigned own; /* those of `partitions` of which the member has a voting replica */
     /* partitions with a majority but no leader now; place of the first */
     unsigned leaderless, unled;
     bool log;       /* the cluster log would have no majority */

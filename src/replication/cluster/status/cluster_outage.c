@@ -15,7 +15,8 @@ unsigned cluster_outage_zone(const struct cluster_view *view, const char *zone)
     for (unsigned i = 0; i < count && zone[0] != '\0'; i++) {
         if (strcmp(members[i].zone, zone) != 0)
             continue;
-        if (cluster_look_how(view, members[i].id) == CLUSTER_ALIVE)
+        enum cluster_reach how = cluster_look_how(view, members[i].id);
+        if (how != CLUSTER_DEAD && how != CLUSTER_LEFT)
             return 0;
         down++;
     }
@@ -51,7 +52,7 @@ unsigned cluster_outage_partitions(const struct cluster_facts *f, const struct c
     for (unsigned place = 0; place < cluster_view_places(f->view); place++) {
         const struct ring_row *row = cluster_view_row(f->view, place);
         count += row != NULL && !cluster_row_grows(f, place, row, 0) &&
-                 (has_any(&row->owners, g) || has_any(&row->other, g));
+                 (has_any(&row->owners, g) || (cluster_row_joint(row) && has_any(&row->other, g)));
     }
     return count;
 }

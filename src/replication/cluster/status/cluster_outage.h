@@ -9,15 +9,15 @@ struct cluster_group {
     unsigned count;
 };
 
-/* Returns the number of members in the zone if it has a name and several members, none of which is
- * alive. Returns 0 otherwise. */
+/* Returns the number of members in the zone if it has a name and several members, all of which are
+ * dead or have left. Returns 0 otherwise. */
 unsigned cluster_outage_zone(const struct cluster_view *view, const char *zone);
 
 /* Names the members, and counts those that don't fit: "nodes n1, n2", "nodes n1, n2 and 7 more". */
 void cluster_outage_names(const struct cluster_view *view, const struct cluster_group *g,
                           char text[CLUSTER_REASON_BYTES]);
 
-/* Counts the partitions that have a replica in the group, and no majority. */
+/* Counts the partitions that have a voting replica in the group, and no majority. */
 unsigned cluster_outage_partitions(const struct cluster_facts *f, const struct cluster_group *g);
 /* Whether the group has a voter of the cluster log, and the log has no majority. */
 bool cluster_outage_stops_log(const struct cluster_facts *f, const struct cluster_group *g);

@@ -27,7 +27,8 @@ static void risks_of_row(const struct cluster_facts *f, unsigned place, const st
         count_one(&all->partitions, &all->first, place);
     else if (!cluster_row_led(f, place, row))
         count_one(&all->leaderless, &all->unled, place);
-    for (unsigned i = 0; i < owners + row->other.count; i++) {
+    unsigned voters = owners + (cluster_row_joint(row) ? row->other.count : 0);
+    for (unsigned i = 0; i < voters; i++) {
         uint64_t node = i < owners ? row->owners.list[i].node : row->other.list[i - owners].node;
         const struct ring_member *m = ring_map_member(map, node);
         bool seen = i >= owners && ring_set_has_node(&row->owners, node);

@@ -15,6 +15,7 @@
 /* Returns NULL if the list is full. */
 static struct cluster_warning *add_warning(struct cluster_warnings *all)
 {
+    all->omitted += all->count == CLUSTER_WARNINGS_MAX;
     return all->count < CLUSTER_WARNINGS_MAX ? &all->list[all->count++] : NULL;
 }
 
@@ -169,4 +170,9 @@ void cluster_warnings(const struct cluster_facts *f, const struct cluster_health
         warn_numbers(f->view, &keyspaces[i], ret_warnings);
     if (h->reason_count == 0)
         warn_now(f, h, ret_warnings);
+    if (ret_warnings->omitted > 0) {
+        struct cluster_warning *w = &ret_warnings->list[ret_warnings->count++];
+        SAY(w->text, "and %u more %s", COUNTED(ret_warnings->omitted, "warning", "warnings"));
+        SAY(w->remedy.text, "ask for the status again after these remedies");
+    }
 }

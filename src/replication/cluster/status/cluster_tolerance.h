@@ -11,7 +11,7 @@
     "Automatic failover needs a third node: while one of two is down, the other does not serve. " \
     "If one is lost for good, promote the survivor: restart it with --found-anew"
 
-#define CLUSTER_WARNINGS_MAX 8 /* further warnings appear once these are fixed */
+#define CLUSTER_WARNINGS_MAX 8
 
 struct cluster_warning {
     char text[CLUSTER_REASON_BYTES]; /* a sentence without the final period */
@@ -20,7 +20,8 @@ struct cluster_warning {
 
 struct cluster_warnings {
     unsigned count;
-    struct cluster_warning list[CLUSTER_WARNINGS_MAX];
+    unsigned omitted; /* if not 0, the list's last entry gives this count */
+    struct cluster_warning list[CLUSTER_WARNINGS_MAX + 1];
 };
 
 /* `f` comes from cluster_look_risky(). */

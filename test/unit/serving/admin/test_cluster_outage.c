@@ -1,6 +1,6 @@
 /* What status says when a zone or many nodes are down, and each node's target of replicas.
  * Of the 15 nodes n1, n4 ... are in zone east, n2, n5 ... in west, and n3, n6 ... in north. */
-#include "cluster/status/cluster_health.h"
+#include "cluster/status/cluster_outage.h"
 #include "handlers/fake_cluster.h"
 
 #define NODES 15
@@ -73,6 +73,40 @@ static void test_zone_is_down(void **state)
     assert_int_equal(health.step_count, 1);
     expect_step(0, "wait until other nodes have the replicas of nodes n3, n6, n9, n12, n15",
                 "CLUSTER MOVES");
+}
+
+static void test_zone_needs_evidence(void **state)
+{
+    const enum cluster_reach hows[] = {CLUSTER_SUSPECT, CLUSTER_UNKNOWN, CLUSTER_LEFT};
+    found(NODES);
+    for (unsigned i = 0; i < ARRAY_SIZE(hows); i++) {
+        fake_reach[2] = hows[i];
+        KILL(6, 9, 12, 15);
+        assert_int_equal(strstr(ask_text("STATUS"), "is down") != NULL, hows[i] == CLUSTER_LEFT);
+    }
+}
+
+/* n10 has only begun to learn, so no majority depends on it. */
+static void test_learner_is_not_blamed(void **state)
+{
+    found(9);
+    fake_add(9);
+    fake_drive(FAKE_PARTITIONS);
+    KILL(2, 3, 5, 6, 8, 9, 10);
+    const struct shard *s = node->shards[0].shard;
+    struct cluster_facts f = {.view = s->view, .node = node->node, .now_us = s->now_us};
+    const struct ring_map *map = cluster_state_map(s->view->state);
+    const struct ring_member *learner = ring_map_member(map, fake_member(9));
+    unsigned count, learns = 0;
+    for (unsigned p = 0; p < FAKE_PARTITIONS; p++) {
+        const struct ring_row *row = cluster_view_row(s->view, p);
+        learns += row->stage == RING_LEARN && ring_set_has_node(&row->other, learner->id);
+    }
+    assert_true(learns > 0);
+    struct cluster_risk risks[10];
+    cluster_risks(&f, risks);
+    assert_int_equal(risks[learner - ring_map_members(map, &count)].own, 0);
+    assert_int_equal(cluster_outage_partitions(&f, &(struct cluster_group){&learner, 1}), 0);
 }
 
 static void test_part_of_a_zone(void **state)
@@ -149,6 +183,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         THREE(test_zone_is_down),
+        THREE(test_zone_needs_evidence),
+        THREE(test_learner_is_not_blamed),
         THREE(test_part_of_a_zone),
         THREE(test_zone_and_a_node),
         THREE(test_blame),

@@ -79,6 +79,18 @@ static void test_quorum_numbers(void **state)
         "All keys are served. The cluster tolerates the failure of any one of its 3 nodes.");
 }
 
+static void test_counts_what_it_omits(void **state)
+{
+    char command[64];
+    for (unsigned i = 0; i < CLUSTER_WARNINGS_MAX + 2; i++) {
+        assert_null(strstr(ask_text("STATUS"), "more warnings"));
+        snprintf(command, sizeof(command), "KEYSPACE CREATE k%u MODE quorum WRITE 3", i);
+        change(command);
+    }
+    expect_in("STATUS", "at risk     and 2 more warnings\n");
+    expect_in("CLUSTER STATUS", "warnings\r\n*9\r\n");
+}
+
 static void test_few_voters(void **state)
 {
     struct cluster_command c = {
@@ -148,7 +160,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         THREE(test_few_nodes),  THREE(test_few_replicas), THREE(test_quorum_numbers),
         THREE(test_few_voters), THREE(test_zones),        THREE(test_for_now),
-        ALONE(test_standalone), THREE(test_conflicts),
+        ALONE(test_standalone), THREE(test_conflicts),    THREE(test_counts_what_it_omits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
