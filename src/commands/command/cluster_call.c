@@ -177,7 +177,8 @@ static const struct ring_member *find(const struct cluster_view *view, struct sl
         like = likeness == LIKE ? m : like;
         *ret_like += likeness == LIKE;
     }
-    if (same == NULL && *ret_like == 1 && !(strict && may_be_former(view->state, like, called)))
+    if (same == NULL && like != NULL && *ret_like == 1 &&
+        !(strict && may_be_former(view->state, like, called)))
         same = like;
     return same != NULL ? ring_map_member(cluster_state_map(view->state), same->id)
                         : cluster_look_at(view, called);
