@@ -476,6 +476,20 @@ static void refill(struct place *p, struct ring_dead dead, struct place_row *row
     }
 }
 
+static unsigned zones_in(const struct place *p, const struct place_row *row)
+{
+    unsigned count = 0;
+    for (unsigned zone = 0; zone < p->zone_count; zone++)
+        count += place_in_zone(p, row, zone) > 0;
+    return count;
+}
+
+static void empty_row(struct place *p, struct place_row *row)
+{
+    while (row->count > 0)
+        p->members[row->members[--row->count]].load--;
+}
+
 static void detour(struct place *p, const struct placement_input *in, unsigned partition,
                    struct placement_row *to)
 {
@@ -490,14 +504,18 @@ static void detour(struct place *p, const struct placement_input *in, unsigned p
                         find_member(p, held->nodes[i]) != PLACEMENT_NOBODY;
     if (!changes_dead || !is_pressing(p, in, held))
         return;
-    while (row->count > 0)
-        p->members[row->members[--row->count]].load--;
+    empty_row(p, row);
     for (unsigned i = 0; i < held->count; i++) {
         unsigned m = find_member(p, held->nodes[i]);
         if (m != PLACEMENT_NOBODY)
             place_add(p, row, m);
     }
     refill(p, in->dead, row, &wanted);
+    if (zones_in(p, row) < zones_in(p, &wanted)) { /* the holders leave no room: the move waits */
+        empty_row(p, row);
+        for (unsigned i = 0; i < wanted.count; i++)
+            place_add(p, row, wanted.members[i]);
+    }
     write_row(p, partition, to);
 }
 

@@ -3,6 +3,7 @@
 #include "placement_check.h"
 
 #include "base/bytes.h"
+#include "base/check.h"
 #include "base/hash.h"
 #include "base/status.h"
 #include "ring/tokens.h"
@@ -189,6 +190,41 @@ static void test_what_moves(void **state)
     }
 }
 
+static bool is_second(const void *ctx, uint64_t node)
+{
+    return node == 2;
+}
+
+/* Odd ids are in one zone. Of the other zone, 2 is dead and 4 leaves, while the replicas become
+ * fewer. */
+static void test_a_detour_drops_no_zone(void **state)
+{
+    static const struct placement_row held[] = {{.count = 3, .nodes = {1, 3, 4}},
+                                                {.count = 4, .nodes = {1, 3, 5, 4}}};
+    struct ring_member members[5];
+    for (unsigned m = 0; m < ARRAY_SIZE(members); m++)
+        members[m] = make_member(m + 1, m % 2, RING_WEIGHT_ONE);
+    members[3].state = RING_LEAVING;
+    for (unsigned i = 0; i < ARRAY_SIZE(held); i++) {
+        const struct placement_input in = {.members = members,
+                                           .member_count = ARRAY_SIZE(members),
+                                           .partitions = 1,
+                                           .replicas = held[i].count - 1u,
+                                           .current = &held[i],
+                                           .dead = {.is = is_second},
+                                           .held = &held[i]};
+        struct placement_row row;
+        unsigned in_second_zone = 0;
+        struct placement_report report;
+        assert_int_equal(placement_propose(&in, &row, &report), 0);
+        placement_report_done(&report);
+        assert_int_equal(row.count, in.replicas);
+        for (unsigned j = 0; j < row.count; j++)
+            in_second_zone += row.nodes[j] == 2;
+        assert_int_equal(in_second_zone, 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -197,6 +233,7 @@ int main(void)
         cmocka_unit_test(test_what_cannot_be_met_is_told),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_what_moves),
+        cmocka_unit_test(test_a_detour_drops_no_zone),
         cmocka_unit_test(test_histories),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
