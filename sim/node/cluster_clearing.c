@@ -40,15 +40,22 @@ void cluster_clearing_state(struct cluster_sim *s, const struct cluster_state *s
     }
 }
 
-/* A node that is down may have the entries. */
-static bool is_elsewhere(struct cluster_sim *s, unsigned node, unsigned p, uint64_t index)
+/* A node that is down may have the entries if a row names it: the newest, or the one that the
+ * clearing node knows. */
+static bool is_elsewhere(struct cluster_host *clearer, unsigned p, uint64_t index)
 {
+    struct cluster_sim *s = clearer->sim;
+    unsigned node = process_id(clearer->p);
+    const struct ring_row *newest = ring_map_row(cluster_state_map(cluster_sim_newest(s)), 0, p),
+                          *known = cluster_view_row(clearer->shard->view, p);
     for (unsigned i = 1; i <= CLUSTER_SIM_NODES; i++) {
         if (i == node || s->p[i] == NULL || s->cluster[i] != s->cluster[node])
             continue;
         struct cluster_host *h = cluster_sim_host(s, i);
-        if (h == NULL)
+        if (h == NULL && (names(newest, i) || (known != NULL && names(known, i))))
             return true;
+        if (h == NULL)
+            continue;
         const struct group *g = groups_find(cluster_host_groups(h, p), p);
         struct group_status status = {0};
         if (g != NULL)
@@ -67,7 +74,7 @@ static void check_cleared(struct cluster_host *h, unsigned p, uint64_t index)
     if (s->past[p].left_out[node])
         world_fail(s->world, "last_copy",
                    "node %u clears partition %u, which was rebuilt without it", node, p);
-    else if (!s->past[p].forked && !is_elsewhere(s, node, p, index))
+    else if (!s->past[p].forked && !is_elsewhere(h, p, index))
         world_fail(s->world, "last_copy",
                    "node %u clears partition %u, and no other replica has entry %" PRIu64, node, p,
                    index);

@@ -63,13 +63,12 @@ static void start_four(uint64_t seed, uint8_t replicas)
     rig.loading = true;
     rig_run(&rig, 3000);
     given = kept();
-    assert_true(__builtin_popcount(given) >= 2);
+    assert_true(__builtin_popcount(given) >= (replicas > 1 ? 2 : 1));
 }
 
 /* GIVER hands over all its partitions. It keeps their rows, because it has images of them. */
-static void start_given_up(uint64_t seed, uint8_t replicas)
+static void give_up(void)
 {
-    start_four(seed, replicas);
     for (uint16_t p = 0; p < PARTITIONS; p++) {
         const struct engine_image_options options = {.partition = p, .moved = on_image};
         struct shard *s = giver()->shard;
@@ -82,6 +81,12 @@ static void start_given_up(uint64_t seed, uint8_t replicas)
     for (unsigned p = 0; p < PARTITIONS; p++)
         assert_null(groups_find(giver()->groups, p));
     assert_int_equal(kept(), given);
+}
+
+static void start_given_up(uint64_t seed, uint8_t replicas)
+{
+    start_four(seed, replicas);
+    give_up();
 }
 
 static void end_with(unsigned bits)
@@ -135,6 +140,24 @@ static void test_an_abandoned_image_stops_no_move(void **state)
     check_rows(&rig, 4);
     images_end();
     rig_end(&rig);
+}
+
+static void test_each_backup_delays_a_return(void **state)
+{
+    start_given_up(2, 3);
+    for (unsigned round = 0; round < 2; round++) {
+        weigh(RING_WEIGHT_ONE);
+        rig_run(&rig, LONG_MS);
+        for (unsigned p = 0; p < PARTITIONS; p++)
+            assert_true(!(given >> p & 1) || groups_find(giver()->groups, p) == NULL);
+        images_end();
+        rig_run(&rig, LONG_MS);
+        check_rows(&rig, 4);
+        given = kept();
+        give_up();
+    }
+    images_end();
+    end_with(0);
 }
 
 /* The rig's gossip goes on, so the owners seem alive. */
@@ -199,6 +222,29 @@ static void test_rows_stay_while_no_majority_of_owners_is_up(void **state)
     assert_int_equal(kept(), given & lacking);
     node_start(&rig, (unsigned)owner, 3, true);
     end_with(0);
+}
+
+/* At the end the test clears a place itself. The checker must object, although a node is down. */
+static void test_rows_stay_while_an_owner_has_lost_its_directory(void **state)
+{
+    start_given_up(6, 1);
+    unsigned first = (unsigned)__builtin_ctz(given), lost = 0;
+    unsigned owner = (unsigned)row_of(first)->owners.list[0].node;
+    for (unsigned p = 0; p < PARTITIONS; p++)
+        lost |= (unsigned)ring_set_has_node(&row_of(p)->owners, owner) << p;
+    process_die(rig.sim.p[owner], PROCESS_KILL);
+    process_wipe(rig.sim.p[owner]);
+    node_start(&rig, owner, 0, true);
+    rig_run(&rig, LONG_MS);
+    images_end();
+    rig_run(&rig, LONG_MS);
+    assert_int_equal(kept(), given & lost);
+    assert_null(world_failed(rig.world));
+    process_die(rig.sim.p[owner % 3 + 1], PROCESS_KILL);
+    assert_true(groups_clear_vacant(giver()->groups, first));
+    rig_run(&rig, 5000);
+    assert_non_null(world_failed(rig.world));
+    rig_end(&rig);
 }
 
 static void test_rows_stay_while_their_partition_heals(void **state)
@@ -302,10 +348,12 @@ int main(void)
         cmocka_unit_test(test_each_place_waits_for_its_image),
         cmocka_unit_test(test_a_partition_returns_behind_an_image),
         cmocka_unit_test(test_an_abandoned_image_stops_no_move),
+        cmocka_unit_test(test_each_backup_delays_a_return),
         cmocka_unit_test(test_a_state_from_disk_is_no_evidence),
         cmocka_unit_test(test_a_removed_node_keeps_its_rows),
         cmocka_unit_test(test_only_a_leaving_node_clears_as_it_hands_over),
         cmocka_unit_test(test_rows_stay_while_no_majority_of_owners_is_up),
+        cmocka_unit_test(test_rows_stay_while_an_owner_has_lost_its_directory),
         cmocka_unit_test(test_rows_stay_while_their_partition_heals),
         cmocka_unit_test(test_a_full_disk_only_delays_it),
         cmocka_unit_test(test_a_crash_at_each_step),

@@ -59,15 +59,17 @@ bool cluster_quorum_is_first(const struct cluster_view *view, const struct ring_
     return false;
 }
 
-/* Whether the rows of a former replica stay for a backup. A new keyspace does not wait for that. */
-static bool waits_for_backup(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
+/* Whether the rows of a former replica stay, for a backup or because the node is removed. A new
+ * keyspace does not wait for that. */
+static bool keeps_rows(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
 {
     uint64_t self = cs->shard->view->self;
     if (row == NULL || ring_set_has_node(&row->owners, self))
         return false;
-    return ring_set_has_node(&row->other, self)
-               ? cluster_vacant_delays_return(cs, place)
-               : engine_has_image(cs->shard->engine, (uint16_t)place);
+    if (ring_set_has_node(&row->other, self))
+        return cluster_vacant_delays_return(cs, place);
+    return cluster_vacant_is_removed(cs->shard->view) ||
+           engine_has_image(cs->shard->engine, (uint16_t)place);
 }
 
 bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
@@ -92,7 +94,7 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
         return false;
     quorum_set_first(q, row != NULL && quorum_id(q) == own && cluster_quorum_is_first(view, row));
     if (row == NULL || quorum_id(q) != own) {
-        quorum_keep_rows(q, waits_for_backup(cs, place, row));
+        quorum_keep_rows(q, keeps_rows(cs, place, row));
         /* Keep a replica that is newer than this view. */
         if (quorum_id(q) <= cluster_state_replica_last(view->state))
             quorums_destroy(gs, place);

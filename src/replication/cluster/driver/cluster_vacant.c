@@ -5,7 +5,8 @@
  *   The node   Its state is confirmed (cluster_trust.c). In that state it is a member, with this
  *              data directory, and is not being removed: a rebuild may have gone on without it.
  *   The row    It is settled, names only other nodes, and is no older than the destroyed replica.
- *   The owners A majority of them is alive, and none reports damage in the partition.
+ *   The owners A majority of them is alive. None has lost its data directory since it got its
+ *              replica, and none reports damage in the partition.
  *   The place  A replica has written its rows (groups_has_leftovers()). No backup reads them.
  *
  * A confirmed state may still lag. That is safe, because a replica id is never used again: a later
@@ -33,13 +34,18 @@
 #define RETURN_WAIT_US  UINT64_C(60000000)
 #define RETURN_AGAIN_US UINT64_C(1800000000)
 
+bool cluster_vacant_is_removed(const struct cluster_view *view)
+{
+    const struct ring_member *m = ring_map_member(cluster_state_map(view->state), view->self);
+    return m == NULL || m->state == RING_REMOVING || view->removed;
+}
+
 bool cluster_vacant_allowed(const struct shard *s)
 {
     const struct cluster_view *view = s->view;
-    const struct ring_member *m = ring_map_member(cluster_state_map(view->state), view->self);
-    bool stays = m != NULL && m->state != RING_REMOVING && !view->removed &&
-                 cluster_state_member(view->state, view->self)->birth ==
-                     groups_birth(s->node->groups[s->id]);
+    bool stays =
+        !cluster_vacant_is_removed(view) && cluster_state_member(view->state, view->self)->birth ==
+                                                groups_birth(s->node->groups[s->id]);
     if (PLANTED(driver_removed_clears) && !stays)
         return true;
     return stays && view->trust == CLUSTER_CONFIRMED && !node_disk_failed(s->node);
@@ -68,15 +74,32 @@ static bool is_given_up(const struct shard *s, const struct recovery_list *repor
         groups_gone(s->node->groups[s->id], place) > cluster_state_replica_last(view->state))
         return false;
     unsigned live = 0;
-    for (unsigned i = 0; i < row->owners.count; i++)
-        live += cluster_look_live(view, row->owners.list[i].node);
+    for (unsigned i = 0; i < row->owners.count; i++) {
+        const struct ring_replica *r = &row->owners.list[i];
+        const struct cluster_member *m = cluster_state_member(view->state, r->node);
+        if (m != NULL && r->id <= m->lost_below)
+            return false;
+        live += cluster_look_live(view, r->node);
+    }
     return 2 * live > row->owners.count && !may_be_healing(reports, place, &row->owners);
+}
+
+static bool has_vacant_image(const struct shard *s)
+{
+    for (unsigned place = 0; place < s->node->places; place++)
+        if (node_shard_index(s->node, (uint16_t)place) == s->id &&
+            groups_find(s->node->groups[s->id], place) == NULL &&
+            engine_has_image(s->engine, (uint16_t)place))
+            return true;
+    return false;
 }
 
 void cluster_vacant_look(struct cluster_shard *cs)
 {
     const struct shard *s = cs->shard;
     struct groups *gs = s->node->groups[s->id];
+    if (cs->return_us != 0 && !has_vacant_image(s))
+        cs->return_us = 0; /* the next backup gets its own wait */
     if (cs->vacant_us == 0 || !cluster_vacant_allowed(s))
         cs->vacant_us = s->now_us + PAUSE_US;
     if (s->now_us < cs->vacant_us || PLANTED(driver_vacant_stays))

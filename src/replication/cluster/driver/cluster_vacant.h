@@ -4,6 +4,9 @@
 
 #include "cluster/driver/cluster_inner.h"
 
+/* Whether this node is removed or being removed. It then keeps its rows, of quorum partitions too:
+ * after a rebuild they may be the last. */
+bool cluster_vacant_is_removed(const struct cluster_view *view);
 /* Whether this node may clear any vacant place now, a damaged one included. Whatever makes the
  * cluster state unreliable for a while has to turn this off. */
 bool cluster_vacant_allowed(const struct shard *s);
