@@ -152,6 +152,20 @@ static void reply_partition(struct call *c, const struct cluster_view *view, uns
     reply_field(c, "may_lose", losses[loss]);
 }
 
+/* How many more partitions have no majority if the unreachable nodes count as lost, too. */
+static unsigned count_overlooked(struct call *c, const struct cluster_lost *lost,
+                                 const unsigned *counts)
+{
+    unsigned with_all[CLUSTER_LOSS_ALL + 1] = {0};
+    struct cluster_facts facts = cluster_look_facts(c);
+    struct cluster_lost all = cluster_outlook_unreachable(&facts);
+    for (unsigned i = 0; i < lost->count; i++)
+        cluster_lost_add(&all, lost->list[i]);
+    count_losses(&facts, &all, with_all);
+    unsigned before = counts[CLUSTER_LOSS_UNTOUCHED], after = with_all[CLUSTER_LOSS_UNTOUCHED];
+    return before > after ? before - after : 0;
+}
+
 static void append_next(struct call *c, const struct cluster_view *view,
                         const struct cluster_lost *lost, const unsigned *counts, struct buffer *out)
 {
@@ -176,6 +190,12 @@ static void append_next(struct call *c, const struct cluster_view *view,
             buffer_printf(out, " %s", cluster_look_name(view, lost->list[i]));
         buffer_append_str(out, " FORCE rebuilds the partitions and removes the nodes");
     }
+    unsigned overlooked = count_overlooked(c, lost, counts);
+    if (overlooked > 0)
+        buffer_printf(out,
+                      ". But nodes that are not named are down too, so %u other %s no majority: "
+                      "CLUSTER REBUILD without names lists them all",
+                      COUNTED(overlooked, "partition has", "partitions have"));
     buffer_append_u8(out, 0);
 }
 

@@ -164,6 +164,8 @@ static void test_many(void **state)
     expect_in("CLUSTER REBUILD", text);
     expect_in("CLUSTER REBUILD ZONE north", text);
     expect_in("CLUSTER REBUILD", "CLUSTER REBUILD " NORTH " FORCE");
+    expect_not_in("CLUSTER REBUILD ZONE north", "not named");
+    expect_in("CLUSTER REBUILD n3", "nodes that are not named are down too");
     snprintf(text, sizeof(text), "+OK: %u partitions are being rebuilt", stopped);
     expect_in("CLUSTER REBUILD " NORTH " FORCE", text);
     assert_int_equal(count_removing(), 10);
