@@ -466,7 +466,8 @@ static void find_move(struct next *n, unsigned layer)
         struct cluster_wait wait = cluster_dead_wait(n->s, n->limits->dead, layer, &moves[i]);
         for (unsigned j = 0; !wait.optional && j < moves[i].added_count; j++)
             n->waits[member_index(n->s, moves[i].added[j])] = true;
-        if (wait.node != 0 || !keep_whole_copy(n, layer, &moves[i]) || !looking ||
+        /* The last whole copy is looked for first, so that the status names it in any case. */
+        if (!keep_whole_copy(n, layer, &moves[i]) || wait.node != 0 || !looking ||
             !admissible(n, layer, &moves[i]))
             continue;
         looking = false;
