@@ -484,11 +484,13 @@ class RemoveBesideDead(Remove):
     name = "cluster remove in a zone with two dead nodes"
     mistakes = (RIGHTLY, REPEATED, KILLED)
     sizes = MEMBERS_MAX, MEMBERS_MAX
-    zones = "abccc"
+    zones, voters = "abccc", 3
 
     def assign_zones(self):
-        for server, zone in zip(self.service.servers, self.zones):
+        """The largest zone comes first, so that no vote moves away and back. The cluster log survives the zone once its votes have moved."""
+        for server, zone in reversed(list(zip(self.service.servers, self.zones))):
             self.site.must(self.server, "cluster", "zone", server.name, zone)
+        wait_for("%d voters" % self.voters, lambda: sum(fields(member)[b"votes"] for member in self.server.status()[b"members"]) == self.voters, WAIT_S, 0.1)
         self.site.settle()
 
     def lose_two(self):
@@ -517,7 +519,7 @@ class RebuildZone(RemoveBesideDead, Rebuild):
     """The keyspace with two replicas loses a whole zone."""
 
     name = "cluster rebuild zone"
-    zones = "abbcc"
+    zones, voters = "abbcc", 5
 
     def change(self):
         self.assign_zones()
