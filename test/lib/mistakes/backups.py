@@ -77,7 +77,7 @@ class Create(Adds):
         self.words = ["-p", self.server.port, "--json", "backup", "create", store.path]
 
     def done(self, command):
-        name = json.loads(command.output.splitlines()[-1])["name"]
+        name = json.loads(next(line for line in command.output.splitlines() if line.startswith("{")))["name"]
         check(name in self.store.listed(), "its backup is not listed: %s", command.said)
         if self.mistake != BESIDE:
             checks.restores(self.site, self.store, [], self.keys, "the latest backup is not the one made last")

@@ -313,6 +313,9 @@ class Change(Step):
     def companions(self):
         return [None, Export, Create, Archive]
 
+    def ended(self, command):
+        self.said = command.said
+
     def listed(self):
         return eventually(self.server.member_names, seconds=WAIT_S)
 
@@ -378,7 +381,7 @@ class Leave(Change):
     def finish(self):
         if self.mistake in (WRONG_SERVER, WRONG_NAME):
             return self.undo()
-        wait_for("%s is no member any more" % self.victim.name, lambda: self.victim.name not in self.listed(), WAIT_S, 0.1)
+        wait_for("%s is no member any more, after %s" % (self.victim.name, self.said), lambda: self.victim.name not in self.listed(), WAIT_S, 0.1)
         self.service.servers.remove(self.victim)
         self.victim.stop()
         self.victim.snapshots = []
