@@ -35,7 +35,7 @@ struct cluster_facts {
     struct env *links; /* If set, members without a link count as down (cluster_look_risky()). */
 };
 
-/* --- members and partitions --- */
+/* --- members and partitions (cluster_facts.c) --- */
 
 bool cluster_acks(const struct cluster_facts *f, uint64_t node); /* `node` can acknowledge writes */
 bool cluster_disk_failed(const struct cluster_facts *f, uint64_t node); /* hung or unwritable */
@@ -61,6 +61,9 @@ bool cluster_log_acks(const struct cluster_facts *f, uint64_t without);
 bool cluster_log_lost(const struct cluster_facts *f);
 /* Whether gossip shows `node` as alive although there is no link to it. Needs f->links. */
 bool cluster_unlinked(const struct cluster_facts *f, uint64_t node);
+/* Returns a bit mask, by owner index, of replicas that must catch up before they can
+ * acknowledge. */
+uint64_t cluster_late_owners(const struct cluster_facts *f, unsigned place);
 /* Returns a bit mask, by owner index, of doubtful quorum replicas: those that may have lost
  * acknowledged writes. They accept new writes, but take no part in reads of several replicas. */
 uint64_t cluster_doubtful(const struct cluster_facts *f, unsigned place);
