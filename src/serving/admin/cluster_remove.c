@@ -3,7 +3,8 @@
  * This is refused if other nodes are down, so that a partition or the cluster log would lose its
  * majority. Without FORCE it is also refused while the member is alive. When a process dies its
  * links close at once, but gossip needs some seconds to notice. So if there is no link, the command
- * waits for gossip's verdict.
+ * waits for gossip's verdict. It also waits for elections, whose end other nodes report seconds
+ * late.
  *
  * A member with the only whole copy of damaged rows is removed only while it is down, by FORCE. */
 #include <stdio.h>
@@ -26,6 +27,7 @@ struct removal {
     struct call *c; /* NULL: the client is gone */
     struct shard *home;
     uint64_t node, until_us;
+    bool force;
     struct cluster_command command;
 };
 
@@ -47,13 +49,18 @@ static int lost_without(const struct call *c, uint64_t node)
     return -1;
 }
 
+static bool are_elections(struct cluster_stalls stalls)
+{
+    return stalls.count > 0 && stalls.electing == stalls.count;
+}
+
 /* Whether all majorities survive without `node`. If not, replies with an error. */
 static bool may_lose(struct call *c, const struct cluster_view *view, uint64_t node)
 {
     const char *name = cluster_look_name(view, node);
     struct cluster_facts facts = cluster_look_facts(c);
     struct cluster_stalls stalls = cluster_outlook_stalls(&facts, node);
-    if (stalls.count > 0 && stalls.electing == stalls.count) {
+    if (are_elections(stalls)) {
         reply_error(c,
                     "ERR partition %u has no leader, and may need node %s: wait for its election. "
                     "If a log says group_stopped, see CLUSTER REBUILD",
@@ -107,6 +114,12 @@ static bool is_in_doubt(const struct call *c, uint64_t node)
     return cluster_look_how(facts.view, node) == CLUSTER_ALIVE && cluster_unlinked(&facts, node);
 }
 
+static bool has_to_wait(const struct call *c, uint64_t node, bool force)
+{
+    struct cluster_facts facts = cluster_look_facts(c);
+    return (!force && is_in_doubt(c, node)) || are_elections(cluster_outlook_stalls(&facts, node));
+}
+
 /* Formats the command for the operator to repeat, such as "CLUSTER REMOVE n3". */
 static void command_text(const struct cluster_view *view, const struct cluster_command *command,
                          char text[COMMAND_BYTES])
@@ -121,15 +134,15 @@ static void command_text(const struct cluster_view *view, const struct cluster_c
 }
 
 /* Proposes the removal, or replies with the reason for refusing it. */
-static void decide(struct call *c, const struct cluster_command *command, uint64_t node)
+static void decide(struct call *c, const struct cluster_command *command, uint64_t node, bool force)
 {
     char again[COMMAND_BYTES];
     const struct cluster_view *view = cluster_look(c);
-    if (view == NULL || !may_lose(c, view, node) || !may_lose_copy(c, node, false))
+    if (view == NULL || !may_lose(c, view, node) || !may_lose_copy(c, node, force))
         return;
     const char *name = cluster_look_name(view, node);
     command_text(view, command, again);
-    if (cluster_look_how(view, node) != CLUSTER_ALIVE)
+    if (force || cluster_look_how(view, node) != CLUSTER_ALIVE)
         cluster_change(c, command, NULL);
     else if (is_in_doubt(c, node))
         reply_error(c,
@@ -150,17 +163,17 @@ static void on_timer(struct env_timer *timer)
     struct env *env = r->home->env;
     struct call *c = r->c;
     uint64_t now_us = env->ops->now_mono_us(env);
-    if (c != NULL && now_us < r->until_us && is_in_doubt(c, r->node)) {
+    if (c != NULL && now_us < r->until_us && has_to_wait(c, r->node, r->force)) {
         env->ops->timer(env, timer, now_us + JUDGED_EVERY_US);
         return;
     }
     if (c != NULL)
-        decide(c, &r->command, r->node);
+        decide(c, &r->command, r->node, r->force);
     call_await_end(&r->c);
     free(r);
 }
 
-static void wait(struct call *c, const struct cluster_command *command, uint64_t node)
+static void wait(struct call *c, const struct cluster_command *command, uint64_t node, bool force)
 {
     struct env *env = c->shard->env;
     uint64_t now_us = env->ops->now_mono_us(env);
@@ -170,6 +183,7 @@ static void wait(struct call *c, const struct cluster_command *command, uint64_t
                           .home = c->shard,
                           .node = node,
                           .until_us = now_us + timing_wait_us(c->node, JUDGED_US_MAX),
+                          .force = force,
                           .command = *command};
     call_await(&r->c);
     env->ops->timer(env, &r->timer, now_us + JUDGED_EVERY_US);
@@ -188,13 +202,12 @@ static void take_for_dead(struct call *c, const struct ring_member *m, int optio
     }
     if (!cluster_changeable(c))
         return;
-    if (m->state == RING_REMOVING ||
-        (force && may_lose(c, c->shard->view, m->id) && may_lose_copy(c, m->id, true)))
+    if (m->state == RING_REMOVING)
         cluster_change(c, command, NULL);
-    else if (!force && is_in_doubt(c, m->id))
-        wait(c, command, m->id);
-    else if (!force)
-        decide(c, command, m->id);
+    else if (has_to_wait(c, m->id, force))
+        wait(c, command, m->id, force);
+    else
+        decide(c, command, m->id, force);
 }
 
 void cmd_cluster_remove(struct call *c)

@@ -48,12 +48,28 @@ static void check_rebuilds_stalled(void)
     assert_int_equal(ring_map_row(map, 0, 8)->stage, RING_SETTLED);
 }
 
+static void test_removal_waits_for_an_election(void **state)
+{
+    stall();
+    lose(2);
+    assert_int_equal(ask(client, "CLUSTER REMOVE n3 FORCE").len, 0);
+    fake_sleep(client, 3000000);
+    assert_int_equal(fake_log.proposed, 0);
+    node->node->parts[9].leaderless_us = 0;
+    fake_sleep(client, 100000);
+    assert_int_equal(fake_log.proposed, 1);
+}
+
 static void test_stalled(void **state)
 {
     stall();
     expect_in("CLUSTER REBUILD n3", "no partition needs a rebuild"); /* n3 is alive */
     lose(2);
-    expect_in("CLUSTER REMOVE n3", "partition 9 has no leader, and may need node n3: wait");
+    assert_int_equal(ask(client, "CLUSTER REMOVE n3").len, 0);
+    fake_sleep(client, 9000000);
+    buffer_append(&client->out, "", 1);
+    assert_non_null(strstr((const char *)client->out.data,
+                           "partition 9 has no leader, and may need node n3: wait"));
     node->node->parts[9].blank = 1;
     expect_in("CLUSTER REMOVE n3", "partition 9 has no majority of working replicas");
     node->node->parts[9].blank = 0;
@@ -292,6 +308,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         THREE(test_stalled),
+        THREE(test_removal_waits_for_an_election),
         THREE(test_stalled_after_removal),
         THREE(test_cut_off),
         THREE(test_names_all_keyspaces),
