@@ -65,6 +65,12 @@ struct raft_excuses {
                         uint64_t heard_us);
 };
 
+/* Limits what all groups together have queued for one node. While its link is full, a follower gets
+ * no entries. Each of its answers, also to a heartbeat, makes the leader ask again. */
+struct raft_links {
+    bool (*is_full)(const struct raft_links *links, uint64_t node);
+};
+
 struct raft_limits {               /* all > 0, unless noted */
     uint32_t election_ms;          /* a follower waits so long at least, twice that at most; a
                                       leader for answers twice that */
@@ -89,6 +95,7 @@ struct raft_limits {               /* all > 0, unless noted */
      * promises to grant no vote for this long. Every member must know HEARTBEAT_PROMISE. */
     uint16_t promise_ms;
     const struct raft_excuses *excuses; /* may be NULL */
+    const struct raft_links *links;     /* may be NULL */
 };
 
 struct raft_start {

@@ -212,13 +212,20 @@ static bool append_send(struct raft *r, struct raft_peer *p, bool empty)
     return true;
 }
 
+static bool link_is_full(const struct raft *r, const struct raft_peer *p)
+{
+    const struct raft_links *links = r->limits->links;
+    return links != NULL && links->is_full(links, raft_node_of(r, p->id));
+}
+
 static bool peer_ready(const struct raft *r, const struct raft_peer *p)
 {
     if (p->loading)
         return false;
     if (p->state == PEER_PROBE)
         return !p->paused;
-    return p->state == PEER_REPLICATE && p->next <= r->log.last_index && !inflights_full(r, p);
+    return p->state == PEER_REPLICATE && p->next <= r->log.last_index && !inflights_full(r, p) &&
+           !link_is_full(r, p);
 }
 
 void raft_replicate(struct raft *r, struct raft_peer *p)

@@ -198,6 +198,7 @@ struct groups_clears {
 struct groups {
     struct groups_options options;
     struct raft_excuses excuses;
+    struct raft_links links;
     struct shard *shard;
     struct shard_written written;
     struct env_timer timer;

@@ -43,6 +43,13 @@ static uint64_t busy_us(const struct raft_excuses *excuses, uint64_t node, uint3
     return at_us < shard_turn_us(s) ? at_us + s->late_us : s->now_us;
 }
 
+static bool link_is_full(const struct raft_links *links, uint64_t node)
+{
+    const struct shard *s = container_of(links, struct groups, links)->shard;
+    uint64_t bytes = env_backlog(s->env, node).bytes;
+    return bytes != 0 && bytes > shares_limit(s->node, SHARE_LINK_BACKLOG);
+}
+
 int groups_create(const struct groups_options *options, struct groups **ret_groups)
 {
     struct shard *s = options->shard;
@@ -52,6 +59,8 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
     gs->options = *options;
     gs->excuses.busy_us = busy_us;
     gs->options.limits.excuses = &gs->excuses;
+    gs->links.is_full = link_is_full;
+    gs->options.limits.links = &gs->links;
     gs->shard = s;
     gs->heartbeat_ms = options->limits.heartbeat_ms;
     uint64_t kept = __atomic_load_n(&s->node->clock_kept, __ATOMIC_RELAXED);

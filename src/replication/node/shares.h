@@ -32,6 +32,7 @@ enum share {
     SHARE_INSTALLS,   /* snapshots that replicas receive at a time */
     SHARE_UNAPPLIED,  /* entries that wait at followers */
     SHARE_LOG_WINDOWS,
+    SHARE_LINK_BACKLOG, /* long frames that wait for one node, before entries wait too */
     SHARE_QUORUM_PAGES, /* one of each partition */
     SHARE_KEPT,         /* see shares_keep() */
     SHARE_KEYS_REPLY,   /* this and the next ones: of one command */

@@ -203,6 +203,36 @@ static void test_excused_leader_confirms_no_freshness(void **state)
     cluster_free(c);
 }
 
+/* --- the link to a follower is full --- */
+
+static uint64_t full_node;
+
+static bool is_full(const struct raft_links *links, uint64_t node)
+{
+    return node == full_node;
+}
+
+static void test_full_link_delays_entries(void **state)
+{
+    static const struct raft_links links = {is_full};
+    struct cluster *c = cluster_new(3);
+    c->quiet = true;
+    c->limits.links = &links;
+    elect(c, 1);
+    run_ms(c, ELECTION);
+    uint64_t last = status(c, 1).last_index;
+    full_node = 30;
+    assert_int_equal(propose(c, 1, "x"), 0);
+    run_ms(c, 3 * ELECTION);
+    assert_int_equal(status(c, 1).role, RAFT_LEADER);
+    assert_int_equal(status(c, 2).last_index, last + 1);
+    assert_int_equal(status(c, 3).last_index, last);
+    full_node = 0;
+    run_ms(c, 2 * HEARTBEAT);
+    assert_int_equal(status(c, 3).last_index, last + 1);
+    cluster_free(c);
+}
+
 /* --- the link to the leader is down --- */
 
 static void unlink_leader(struct cluster *c, uint64_t id)
@@ -357,6 +387,7 @@ int main(void)
         cmocka_unit_test(test_unlinked_counts_from_the_last_pulse),
         cmocka_unit_test(test_unlinked_excuses_a_busy_leader),
         cmocka_unit_test(test_unlinked_is_only_a_hint),
+        cmocka_unit_test(test_full_link_delays_entries),
     };
     plant();
     return cmocka_run_group_tests(tests, NULL, NULL);
