@@ -179,10 +179,18 @@ int backup_keyspace_create(struct client *client, const struct backup_target *t,
 
 int backup_keyspace_set_home(struct client *client, const char *name, struct failure *failure)
 {
-    struct resp_reply reply;
-    int st =
-        client_call_words(client, failure, &reply, 6,
-                          (const char *[]){"KEYSPACE", "ALTER", name, "PARTITIONS", "1", "FLUSH"});
+    struct backup_target_keyspace there;
+    struct resp_reply reply = {0};
+    int st = backup_target_keyspace(client, name, failure, &there);
+    if (st == 0 && there.keys > 0)
+        return failure_set(failure, ST_EXISTS,
+                           "no key was restored: keyspace %s was empty, and has keys now, which "
+                           "PARTITIONS 1 would delete. Stop its clients, and restore again.",
+                           name);
+    if (st == 0)
+        st = client_call_words(
+            client, failure, &reply, 6,
+            (const char *[]){"KEYSPACE", "ALTER", name, "PARTITIONS", "1", "FLUSH"});
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)

@@ -23,7 +23,8 @@ void backup_keyspace_tell_fit(const struct backup_target *t, const struct backup
 int backup_keyspace_create(struct client *client, const struct backup_target *t,
                            const struct backup_keyspace *k, const char *name, bool with_ttl,
                            struct failure *failure);
-/* Gives an existing keyspace PARTITIONS 1, which deletes its keys. */
+/* Gives an existing keyspace PARTITIONS 1. That deletes its keys, so they are counted just before.
+ * ST_EXISTS: it has some. */
 int backup_keyspace_set_home(struct client *client, const char *name, struct failure *failure);
 /* Sets the keyspace's database number. Only warns if the number is taken, or if the server does not
  * support numbers. */

@@ -4,9 +4,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "base/hash.h"
+#include "base/mem.h"
 #include "base/number.h"
 #include "base/plural.h"
 #include "base/utc.h"
@@ -65,6 +68,7 @@ static int check_rights(struct client *client, const struct backup_replace *r,
         {"APPEND any-key value", in_parts && r->has_cache},
         {"KEYSPACE USE 0", named},
         {"KEYSPACE ALTER 0 TTL 0", whole && (r->has_ttls || limited)},
+        {"FUNCTION RESTORE payload REPLACE", whole && r->m->libraries_hash != 0},
         {"ACL SETUSER default", r->options->with_users},
     };
     int st = 0;
@@ -187,6 +191,61 @@ static int check_standalone(struct client *client, const struct backup_replace *
     return check_node(s, failure);
 }
 
+/* --- writes --- */
+
+/* Queues one deletion for each partition. The keys have 128 random bits, so no client uses them. */
+static void queue_deletions(struct connection *connection, unsigned partitions, bool siblings)
+{
+    MEM_AUTO bool *has_key = mem_zalloc(partitions * sizeof(*has_key));
+    uint64_t random[2];
+    char key[64];
+    CHECK(getrandom(random, sizeof(random), 0) == sizeof(random));
+    for (unsigned n = 0, left = partitions; left > 0; n++) {
+        snprintf(key, sizeof(key), "%016" PRIx64 "%016" PRIx64 "%x", random[0], random[1], n);
+        unsigned partition = crc16_slot(key, strlen(key)) * partitions / HASH_SLOTS;
+        const struct slice argv[] = {slice_str(siblings ? "VDEL" : "DEL"), slice_str(key),
+                                     slice_str("")};
+        if (has_key[partition])
+            continue;
+        has_key[partition] = true;
+        left--;
+        connection_queue(connection, siblings ? 3 : 2, argv);
+    }
+}
+
+int backup_replace_try_writes(struct client *client, const struct backup_target *t,
+                              const char *name, const struct backup_target_keyspace *kind,
+                              bool exists, struct failure *failure)
+{
+    unsigned partitions = kind->one_partition || t->partitions == 0 ? 1 : t->partitions;
+    unsigned needed = kind->write > 0 ? kind->write : kind->replicas / 2 + 1;
+    bool created;
+    if (!exists && t->members > 0 && t->members_alive < needed)
+        return failure_set(failure, ST_DENIED,
+                           UNCHANGED "keyspace %s would accept no writes: they need %u nodes, and "
+                                     "only %u can be reached. `torc status` names the others.",
+                           name, needed, t->members_alive);
+    if (!exists)
+        return 0;
+    int st = keyspaces_use(client, name, false, failure, &created);
+    if (st < 0)
+        return st;
+    queue_deletions(client->connection, partitions, kind->siblings);
+    for (unsigned i = 0; i < partitions && st == 0; i++) {
+        REPLY_AUTO struct resp_reply reply = {0};
+        st = connection_receive(client->connection, failure, &reply);
+        if (st == 0 && reply.type == RESP_REPLY_ERROR)
+            st = failure_set(failure, ST_DENIED, "%.400s%s", (const char *)reply.data,
+                             client_advice(&reply));
+    }
+    if (st == 0)
+        return 0;
+    const struct failure why = *failure;
+    client_disconnect(client);
+    return failure_set(failure, st, UNCHANGED "keyspace %s accepts no writes: %.500s", name,
+                       why.text);
+}
+
 /* --- deleting --- */
 
 /* name: NULL for all keyspaces. Fails if a partition is down. */
@@ -206,9 +265,11 @@ static int count_keys(struct client *client, const char *name, struct failure *f
     return 0;
 }
 
-static int confirm(struct client *client, const struct backup_replace *r, const char *name,
-                   uint64_t keys, struct failure *failure)
+int backup_replace_confirm(struct client *client, const struct backup_replace *r,
+                           struct failure *failure)
 {
+    const char *name = backup_selection_target(&r->options->only, r->options->only.keyspace);
+    uint64_t keys = r->deleted_keys;
     BUFFER_AUTO struct buffer text = {0};
     char moment[UTC_BYTES];
     buffer_printf(&text, "%s %" PRIu64 " %s of %s%s at ",
@@ -230,8 +291,7 @@ static int confirm(struct client *client, const struct backup_replace *r, const 
     return failure_set(failure, ST_AGAIN, "the restore was not confirmed.");
 }
 
-int backup_replace_check(struct client *client, const struct backup_replace *r,
-                         struct failure *failure)
+int backup_replace_check(struct client *client, struct backup_replace *r, struct failure *failure)
 {
     const char *name = backup_selection_target(&r->options->only, r->options->only.keyspace);
     uint64_t keys = 0;
@@ -246,7 +306,8 @@ int backup_replace_check(struct client *client, const struct backup_replace *r,
     if (st == 0 && !r->is_rerun && keys > 0)
         st =
             (r->target->clustered ? check_members : check_standalone)(client, r, replaced, failure);
-    return st < 0 ? st : confirm(client, r, name, keys, failure);
+    r->deleted_keys = keys;
+    return st;
 }
 
 int backup_replace_delete(struct client *client, const struct backup_selection *only,

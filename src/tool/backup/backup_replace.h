@@ -1,8 +1,8 @@
 /* torc backup restore --replace: deletes the keys of all keyspaces, or of the selected one.
  *
  * Whatever can be known to make the restore fail is checked before that. The checks of any restore
- * come first: pages, lengths and quotas. This module adds the user's rights and the free space. The
- * space is an estimate from the backup's compressed size. */
+ * come first: pages, lengths and quotas. This module adds the user's rights, the free space and
+ * trial writes. The space is an estimate from the backup's compressed size. */
 #pragma once
 
 #include "backup/backup_restore.h"
@@ -17,11 +17,20 @@ struct backup_replace {
     bool has_ttls, has_siblings; /* some keyspace has a default TTL, or SIBLINGS */
     bool has_cache;              /* some keyspace evicts */
     bool is_rerun;               /* an earlier run has passed the checks, and may have deleted */
+    uint64_t deleted_keys;       /* set by backup_replace_check() */
 };
 
-/* Changes nothing. Asks on a terminal; a dry run prints what would be deleted instead. */
-int backup_replace_check(struct client *client, const struct backup_replace *r,
-                         struct failure *failure);
+/* Changes nothing. */
+int backup_replace_check(struct client *client, struct backup_replace *r, struct failure *failure);
+/* Shows that each partition of the keyspace acknowledges writes, by deleting keys that don't exist.
+ * If the keyspace does not exist yet, checks that enough nodes are alive. May change the client's
+ * keyspace. */
+int backup_replace_try_writes(struct client *client, const struct backup_target *t,
+                              const char *name, const struct backup_target_keyspace *kind,
+                              bool exists, struct failure *failure);
+/* Asks on a terminal; a dry run prints what would be deleted instead. */
+int backup_replace_confirm(struct client *client, const struct backup_replace *r,
+                           struct failure *failure);
 /* The selected keyspace must exist. */
 int backup_replace_delete(struct client *client, const struct backup_selection *only,
                           struct failure *failure);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "backup/backup_keyspaces.h"
+#include "backup/backup_libraries.h"
 #include "backup/backup_replace.h"
 #include "backup/backup_restore_private.h"
 #include "backup/backup_settings.h"
@@ -34,7 +35,7 @@ static int create_keyspaces(struct restore *r, struct failure *failure)
     for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++) {
         if (r->plans[i].gets_home)
             st = backup_keyspace_set_home(r->client, r->plans[i].name, failure);
-        if (r->plans[i].exists || r->plans[i].unused)
+        if (st < 0 || r->plans[i].exists || r->plans[i].unused)
             continue;
         st = backup_keyspace_create(r->client, &r->target, &r->m->keyspaces[i], r->plans[i].name,
                                     !r->whole, failure);
@@ -110,30 +111,21 @@ static int end_sessions(struct restore *r, struct failure *failure)
     return st;
 }
 
-static int put_libraries(struct restore *r, struct failure *failure)
-{
-    const struct slice argv[] = {slice_str("FUNCTION"), slice_str("RESTORE"),
-                                 buffer_slice(&r->m->libraries), slice_str("REPLACE")};
-    struct resp_reply reply = {0};
-    int st = client_call(r->client, 4, argv, failure, &reply);
-    if (st == 0 && reply.type == RESP_REPLY_ERROR)
-        st = failure_set(failure, ST_DENIED,
-                         "no key was restored, as the backup's function libraries were refused: "
-                         "%.*s%s. With -n only keys are restored.",
-                         (int)reply.len, (const char *)reply.data, client_advice(&reply));
-    resp_reply_free(&reply);
-    return st;
-}
-
 static int write_all(struct restore *r, struct failure *failure)
 {
     const struct backup_selection *only = &r->options->only;
     bool recorded = false;
     int st = create_keyspaces(r, failure);
+    /* Again: keyspaces are new, and the question may have waited long for its answer. */
+    for (size_t i = 0; i < r->m->keyspace_count && only->replace && st == 0; i++)
+        if (r->plans[i].rows > 0)
+            st = backup_replace_try_writes(r->client, &r->target, r->plans[i].name,
+                                           &r->plans[i].kind, true, failure);
     if (st == 0 && r->whole)
         st = end_sessions(r, failure);
     if (st == 0 && r->whole && r->m->libraries_hash != 0)
-        st = put_libraries(r, failure);
+        st =
+            backup_libraries_put(r->client, buffer_slice(&r->m->libraries), only->replace, failure);
     if (st == 0 && !r->options->rows_only)
         st = backup_unfinished_begin(r->client, only, r->m->moment_ms, failure, &recorded);
     if (st < 0)
@@ -172,10 +164,13 @@ int backup_restore(struct client *client, struct store *store, const struct back
                    struct backup_restored *ret_restored)
 {
     MEM_AUTO struct plan *plans = mem_zalloc((m->keyspace_count + 1) * sizeof(*plans));
+    struct backup_restore_options named = *options;
+    if (named.only.keyspace != NULL) /* it may have been selected by its number */
+        named.only.keyspace = m->keyspaces[0].name;
     struct restore r = {.client = client,
                         .store = store,
                         .m = m,
-                        .options = options,
+                        .options = &named,
                         .whole = backup_selection_is_all(&options->only),
                         .plans = plans};
     struct backup_restored counts;

@@ -4,7 +4,7 @@
  *   1. Checks, which change nothing. A dry run ends here, and --replace asks.
  *   2. Keyspaces are created (backup/backup_keyspaces.h). If one is refused, no key is restored.
  *      Sessions of numbered requests are ended, as a backup does not record their answers.
- *      Function libraries are loaded, and replace those of the same names.
+ *      Function libraries are loaded, and replace others (backup/backup_libraries.h).
  *   3. The target records that a restore has begun (backup/backup_unfinished.h). Only then does
  *      --replace delete keys (backup/backup_replace.h). Limits are set (backup/backup_limits.h).
  *   4. For each keyspace, the tree nodes of collections are written (backup/backup_trees.h),

@@ -264,7 +264,12 @@ static int plan_replace(struct restore *r, struct failure *failure)
         replace.has_cache |= backup_limit_evicts(&p->kind.limit);
         replace.has_siblings |= p->kind.siblings;
     }
-    return backup_replace_check(r->client, &replace, failure);
+    int st = backup_replace_check(r->client, &replace, failure);
+    for (const struct plan *p = r->plans; p < r->plans + r->m->keyspace_count && st == 0; p++)
+        if (p->rows > 0)
+            st = backup_replace_try_writes(r->client, &r->target, p->name, &p->kind, p->exists,
+                                           failure);
+    return st == 0 ? backup_replace_confirm(r->client, &replace, failure) : st;
 }
 
 /* A dry run says what --merge would overwrite, and then fails as the restore would. */

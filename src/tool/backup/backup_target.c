@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "backup/backup_batch.h"
+#include "base/hash.h"
 #include "client/fields.h"
 #include "client/keyspaces.h"
 #include "client/quote.h"
@@ -21,9 +22,13 @@ static void learn_cluster(struct client *client, struct backup_target *t)
     for (size_t i = 0; i < fields_count(&reply, "members"); i++) {
         const struct resp_reply *member = fields_item(&reply, "members", i);
         const char *state = fields_text(member, "state");
-        t->members += fields_int(member, "weight", 0) > 0 &&
-                      (strcmp(state, "active") == 0 || strcmp(state, "joining") == 0);
+        bool holds = fields_int(member, "weight", 0) > 0 &&
+                     (strcmp(state, "active") == 0 || strcmp(state, "joining") == 0);
+        t->members += holds;
+        t->members_alive += holds && strcmp(fields_text(member, "reach"), "alive") == 0;
     }
+    int64_t partitions = fields_int(fields_get(&reply, "partitions"), "in_slots", 0);
+    t->partitions = partitions > 0 && partitions <= HASH_SLOTS ? (unsigned)partitions : 0;
     for (size_t i = 0; i < fields_count(&reply, "features"); i++)
         t->features |= UINT64_C(1) << (fields_item(&reply, "features", i)->integer & 63);
     resp_reply_free(&reply);

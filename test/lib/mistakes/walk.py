@@ -42,7 +42,6 @@ PENDING = {
     (backups.Create, WRONG_SERVER): "a server that was once restored from a store takes it over",
     (backups.Prune, OWN_CLOCK): "prune with a clock that is ahead removes recent backups",
     (backups.RollBackAtNight, BESIDE): "prune removes a backup while it is restored",
-    (backups.RollBackStrictQuorum, NODE_DOWN): "the restore deletes the keys, and then can't write",
 }
 
 
