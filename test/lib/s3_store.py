@@ -132,6 +132,7 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         self.objects = {}  # key: (bytes, time)
         self.page, self.fault, self.etags = page, fault or (lambda method, name: None), True
         self.requests, self.wrong = [], []
+        self.listed = []  # (prefix, name) of what listings have returned
         self.empty_pages = 0  # number of empty pages at the start of each listing
         self.read = None  # throttles uploads: (bytes per read, seconds between reads)
         self.full = False  # accept only empty objects, like a Garage bucket at its quota
@@ -233,9 +234,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         token = query.get("continuation-token", "0")
         if token.isdigit() and int(token) < self.server.empty_pages:
             return self.answer(200, empty_page(int(token) + 1))
-        after = "" if token.isdigit() else token[4:]
+        after = query.get("start-after", "") if token.isdigit() else token[4:]
         names = sorted(name for name in list(self.server.objects) if name.startswith(query["prefix"]) and name > after)
         page = names[:self.server.page]
+        self.server.listed += [(query["prefix"], name) for name in page]
         text = "<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\"><Name>x</Name>"
         text += "<IsTruncated>%s</IsTruncated>" % str(len(names) > len(page)).lower()
         if len(names) > len(page):

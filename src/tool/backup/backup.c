@@ -113,7 +113,8 @@ static int create(struct asked *a, struct failure *failure)
         return st;
     if (!a->args->partial)
         advise_partial(a->client);
-    st = backup_create(a->client, a->store, a->args->partial, failure, &m, &made);
+    st = backup_create(a->client, a->store, (struct backup_wish){.partial = a->args->partial},
+                       failure, &m, &made);
     if (st < 0)
         return st;
     uint64_t rows = backup_manifest_rows(&m);

@@ -11,7 +11,10 @@
 #include "backup/backup_points.h"
 #include "backup/backup_report.h"
 #include "backup/backup_source.h"
+#include "backup/backup_summary.h"
 #include "backup/backup_turns.h"
+#include "backup/backup_users.h"
+#include "base/hash.h"
 #include "base/mem.h"
 #include "client/interrupt.h"
 #include "client/now.h"
@@ -28,7 +31,14 @@
 #define REFUSED_MS     60000 /* time for an operator to renew credentials or rights */
 #define GONE_MS        1     /* the expiry time that marks a deleted key */
 #define REPORT_MS      60000
-#define REST_FACTOR    4 /* the pause after an unusable backup, as a multiple of its duration */
+#define REST_FACTOR    4 /* the pause after an unusable backup, as a multiple of its reading time */
+
+/* What an archive remembers from one point to the next. */
+struct memory {
+    char unfit[BACKUP_NAME_BYTES];  /* see find_ground() */
+    char denied[BACKUP_NAME_BYTES]; /* the latest backup when users could not be read */
+    uint64_t read_ms;               /* of a backup that was made for the last point */
+};
 
 /* The base of a new point: a backup, and the last point that follows it. */
 struct ground {
@@ -36,12 +46,15 @@ struct ground {
     char cluster[BACKUP_ID_CHARS + 1]; /* the latest backup's cluster id */
     struct backup_point last;          /* name "": there is none */
     int64_t id;
-    uint64_t libraries_hash; /* of the last point */
-    bool outgrown;
+    uint64_t libraries_hash, users_hash; /* of the last point */
+    uint64_t changed_bytes;              /* of the points since the latest backup */
+    char newest[BACKUP_NAME_BYTES];      /* the latest backup */
+    bool outgrown, wants_users;
 };
 
 struct making {
     struct store *store;
+    struct memory *memory;
     struct backup_manifest m;
     struct backup_point point;
     struct rows { /* buffered rows, one entry per keyspace */
@@ -55,44 +68,23 @@ struct making {
 
 /* --- finding the base --- */
 
-/* Sums the sizes of those points of `backup` that are not older than the backup `newest`. */
-static int sum_changes(struct store *s, const char *backup, const char *newest,
-                       struct failure *failure, uint64_t *ret_bytes)
-{
-    char folder[BACKUP_OBJECT_BYTES];
-    struct store_list all;
-    snprintf(folder, sizeof(folder), BACKUP_CHANGES "%s/", backup);
-    int st = store_list(s, folder, failure, &all);
-    if (st < 0)
-        return st;
-    *ret_bytes = 0;
-    for (size_t i = 0; i < all.count; i++)
-        if (strncmp(all.items[i].name + strlen(folder), newest, BACKUP_SECOND_CHARS) >= 0)
-            *ret_bytes += all.items[i].bytes;
-    store_list_free(&all);
-    return 0;
-}
-
 static int find_last(struct store *s, struct ground *g, struct failure *failure)
 {
-    struct backup_point *points;
+    struct backup_summary points;
     struct backup_manifest m;
     char object[BACKUP_OBJECT_BYTES];
-    size_t count;
-    int st = backup_points_list(s, g->backup, failure, &points, &count);
-    if (st < 0)
+    int st = backup_summary_get(s, g->backup, g->newest, "", failure, &points);
+    if (st < 0 || points.last.name[0] == '\0')
         return st;
-    if (count > 0)
-        g->last = points[count - 1];
-    free(points);
-    if (count == 0)
-        return 0;
+    g->last = points.last;
+    g->changed_bytes = points.changed_bytes;
     backup_point_object(&g->last, object);
     g->id = 0;
     st = backup_manifest_get_as(s, object, failure, &m);
     if (st == 0) {
         g->id = m.id;
         g->libraries_hash = m.libraries_hash;
+        g->users_hash = m.users_hash;
         backup_manifest_free(&m);
     }
     return st == ST_CORRUPT ? 0 : st; /* a damaged point can't be a base */
@@ -122,7 +114,7 @@ static int find_ground(struct store *s, const char *unfit, struct failure *failu
     struct ground g = {0};
     struct store_list all;
     struct backup_manifest m;
-    uint64_t changed = 0, stored = 0;
+    uint64_t stored = 0;
     int st = backup_manifest_list(s, failure, &all);
     if (st < 0)
         return st;
@@ -132,18 +124,18 @@ static int find_ground(struct store *s, const char *unfit, struct failure *failu
     }
     const char *newest = all.items[all.count - 1].name + BACKUP_FOLDER_BYTES;
     snprintf(g.backup, sizeof(g.backup), "%s", newest);
+    memcpy(g.newest, g.backup, sizeof(g.newest));
     st = backup_manifest_get(s, newest, failure, &m);
     if (st == 0) {
         stored = backup_manifest_bytes(&m);
         g.id = m.id;
+        g.wants_users = m.wants_users;
         memcpy(g.cluster, m.cluster, sizeof(g.cluster));
         backup_manifest_free(&m);
         st = find_point(s, &all, unfit, failure, &g);
     }
-    if (st == 0)
-        st = sum_changes(s, g.backup, newest, failure, &changed);
     store_list_free(&all);
-    g.outgrown = changed > SMALL_BYTES && changed > stored;
+    g.outgrown = g.changed_bytes > SMALL_BYTES && g.changed_bytes > stored;
     if (st == 0)
         *ret_ground = g;
     return st;
@@ -257,6 +249,25 @@ static int look_origin(struct making *c, struct client *client, const struct gro
                       : 0;
 }
 
+/* A denial is logged by the server and raises an alert, so it is not repeated for each point. */
+static int take_users(struct making *c, struct client *client, const struct ground *g,
+                      struct failure *failure)
+{
+    struct backup_manifest *m = &c->m;
+    if (!g->wants_users || strcmp(c->memory->denied, g->newest) == 0)
+        return 0;
+    int st = backup_users_get(client, failure, &m->users);
+    if (st == ST_DENIED) {
+        fprintf(stderr, "torc: WARNING: points in time are without users: %s\n", failure->text);
+        memcpy(c->memory->denied, g->newest, sizeof(g->newest));
+        return 0;
+    }
+    m->users_hash = st == 0 ? hash_murmur2(0, m->users.data, m->users.len) | 1 : 0;
+    if (m->users_hash == g->users_hash)
+        buffer_free(&m->users);
+    return st;
+}
+
 static int make(struct making *c, struct client *client, const struct ground *g, const char *label,
                 struct failure *failure)
 {
@@ -271,8 +282,10 @@ static int make(struct making *c, struct client *client, const struct ground *g,
         if (c->m.libraries_hash == g->libraries_hash)
             buffer_free(&c->m.libraries);
         c->rows = mem_zalloc((c->m.keyspace_count + 1) * sizeof(*c->rows));
-        st = backup_source_read(source, &visit, failure);
+        st = take_users(c, client, g, failure);
     }
+    if (st == 0)
+        st = backup_source_read(source, &visit, failure);
     backup_source_end(source);
     if (st < 0)
         return st;
@@ -343,41 +356,69 @@ static void making_free(struct making *c)
     backup_manifest_free(&c->m);
 }
 
-static int make_backup(struct client *client, struct store *store, struct failure *failure)
+/* Whether the latest backup that can be read wants users. */
+static int inherit_users(struct store *s, struct failure *failure, bool *ret_users)
+{
+    struct store_list all = {0};
+    struct backup_manifest m = {0};
+    int st = backup_manifest_list(s, failure, &all);
+    for (size_t i = all.count; i > 0 && (i == all.count || st == ST_CORRUPT); i--)
+        st = backup_manifest_get(s, all.items[i - 1].name + BACKUP_FOLDER_BYTES, failure, &m);
+    *ret_users = m.wants_users;
+    backup_manifest_free(&m);
+    store_list_free(&all);
+    return st == ST_CORRUPT || st == ST_NOTFOUND ? 0 : st;
+}
+
+static int make_backup(struct client *client, struct store *store, struct failure *failure,
+                       uint64_t *ret_read_ms)
 {
     struct backup_manifest m;
     struct backup_made made;
     const struct address given = client->address;
-    int st = backup_create(client, store, false, failure, &m, &made);
+    struct backup_wish wish = {0};
+    int st = inherit_users(store, failure, &wish.users);
+    if (st == 0)
+        st = backup_create(client, store, wish, failure, &m, &made);
     client->address = given; /* an archive may outlive the node that the backup has moved to */
     if (st < 0)
         return st;
     backup_report_made(client, &m);
     backup_manifest_free(&m);
     fprintf(stderr, "backup %s\n", made.name); /* stdout is for points */
+    *ret_read_ms = made.read_ms;
     return 0;
+}
+
+static int make_backup_aside(struct client *client, struct store *store, struct failure *failure)
+{
+    uint64_t read_ms;
+    return make_backup(client, store, failure, &read_ms);
 }
 
 static int check_label(struct store *s, const char *label, struct failure *failure)
 {
     static const char allowed[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
-    struct backup_point *points;
-    size_t count, len = strlen(label), ending = strlen(STORE_PART_ENDING);
+    struct backup_summary points;
+    struct store_list all = {0};
+    size_t len = strlen(label), ending = strlen(STORE_PART_ENDING);
     if (len >= ending && strcmp(label + len - ending, STORE_PART_ENDING) == 0)
         return failure_set(failure, ST_INVALID, "a name can't end in " STORE_PART_ENDING ".");
     if (len > BACKUP_LABEL_MAX || strspn(label, allowed) != len)
         return failure_set(failure, ST_INVALID,
                            "a name has at most %u letters, digits, dots, hyphens and underscores.",
                            BACKUP_LABEL_MAX);
-    int st = label[0] != '\0' ? backup_points_list(s, NULL, failure, &points, &count) : 0;
-    if (st < 0 || label[0] == '\0')
-        return st;
-    for (size_t i = 0; i < count; i++)
-        if (strcmp(points[i].label, label) == 0)
+    int st = label[0] != '\0' ? backup_manifest_list(s, failure, &all) : 0;
+    for (size_t i = 0; i < all.count && st == 0; i++) {
+        st = backup_summary_get(s, all.items[i].name + BACKUP_FOLDER_BYTES,
+                                all.items[all.count - 1].name + BACKUP_FOLDER_BYTES, label, failure,
+                                &points);
+        if (st == 0 && points.mark.name[0] != '\0')
             st = failure_set(failure, ST_EXISTS, "there is a point %s already, of %s.", label,
-                             points[i].name);
-    free(points);
+                             points.mark.name);
+    }
+    store_list_free(&all);
     return st;
 }
 
@@ -396,22 +437,22 @@ static int after_vain_backup(unsigned made, unsigned made_max, struct failure *f
     return interrupt_pending() ? st : 0;
 }
 
-/* unfit: see find_ground(); initially "", and kept between points. aside: makes a new backup in the
- * background once the points have outgrown their base; NULL: make it before the point. */
+/* aside: makes a new backup in the background once the points have outgrown their base; NULL: make
+ * it before the point. */
 static int make_point(struct client *client, struct store *store, const char *label,
-                      char unfit[BACKUP_NAME_BYTES], struct backup_aside *aside,
-                      struct failure *failure, struct backup_point *ret_point)
+                      struct memory *memory, struct backup_aside *aside, struct failure *failure,
+                      struct backup_point *ret_point)
 {
     int st = check_label(store, label, failure);
     unsigned backups = 0, tries = 0; /* backups made for this point; failed attempts */
     unsigned backups_max = aside == NULL ? BACKUPS_MAX : 1; /* an archive tries again by itself */
     while (st == 0) {
         struct ground ground = {0};
-        struct making c = {.store = store};
-        st = find_ground(store, unfit, failure, &ground);
+        struct making c = {.store = store, .memory = memory};
+        st = find_ground(store, memory->unfit, failure, &ground);
         bool rests = st == 0 && ground.id != 0 && (!ground.outgrown || aside != NULL);
         if (rests && ground.outgrown)
-            backup_aside_begin(aside, make_backup, client, store);
+            backup_aside_begin(aside, make_backup_aside, client, store);
         if (rests) {
             st = make(&c, client, &ground, label, failure);
             if (st == 0)
@@ -424,13 +465,13 @@ static int make_point(struct client *client, struct store *store, const char *la
         if (c.too_many && ground.last.name[0] == '\0') {
             /* The backup took long, and points were made meanwhile. The nodes may still know the
              * changes since the last of those points. */
-            snprintf(unfit, BACKUP_NAME_BYTES, "%s", ground.backup);
+            snprintf(memory->unfit, sizeof(memory->unfit), "%s", ground.backup);
             st = 0;
         } else if (rests ? c.too_many || c.foreign
                          : st == 0 || st == ST_NOTFOUND || st == ST_CORRUPT) {
             st = backups > 0 ? after_vain_backup(backups, backups_max, failure) : 0;
             if (st == 0)
-                st = make_backup(client, store, failure);
+                st = make_backup(client, store, failure, &memory->read_ms);
             backups++;
         } else if (c.point.name[0] != '\0' && !c.store_failed && st != ST_NOSPACE &&
                    ++tries < TRIES_MAX && !interrupt_pending()) {
@@ -445,8 +486,8 @@ static int make_point(struct client *client, struct store *store, const char *la
 int backup_point_make(struct client *client, struct store *store, const char *label,
                       struct failure *failure, struct backup_point *ret_point)
 {
-    char unfit[BACKUP_NAME_BYTES] = "";
-    return make_point(client, store, label, unfit, NULL, failure, ret_point);
+    struct memory memory = {0};
+    return make_point(client, store, label, &memory, NULL, failure, ret_point);
 }
 
 /* --- the archive loop --- */
@@ -478,12 +519,13 @@ static int make_points(struct client *client, struct store *store, uint64_t ever
                        struct backup_aside *aside, struct failure *failure)
 {
     struct backup_point last = {0}, point;
-    char unfit[BACKUP_NAME_BYTES] = "";
+    struct memory memory = {0};
     uint64_t reported_ms = 0, refused_ms = 0;
     bool failed = false, told = true;
     while (!interrupt_pending()) {
         uint64_t begin_ms = now_ms();
-        int st = make_point(client, store, "", unfit, aside, failure, &point);
+        memory.read_ms = 0;
+        int st = make_point(client, store, "", &memory, aside, failure, &point);
         if (interrupt_pending())
             break;
         bool begins = last.name[0] == '\0' && !failed;
@@ -510,7 +552,7 @@ static int make_points(struct client *client, struct store *store, uint64_t ever
         }
         uint64_t passed_ms = now_ms() - begin_ms, wait_ms = failed ? FAILED_MS : every_ms;
         if (st == ST_LIMIT)
-            wait_ms += (REST_FACTOR + 1) * passed_ms;
+            wait_ms += passed_ms + REST_FACTOR * memory.read_ms;
         if (passed_ms < wait_ms)
             interrupt_poll(NULL, 0,
                            wait_ms - passed_ms < INT_MAX ? (int)(wait_ms - passed_ms) : INT_MAX);

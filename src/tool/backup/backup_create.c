@@ -30,8 +30,8 @@ struct create {
     struct backup_keyspace *keyspace; /* of the current page; NULL: no page is open */
     struct backup_page page;
     struct buffer rows;
-    uint64_t new_bytes, rows_done;
-    bool partial, store_failed, users_failed;
+    uint64_t new_bytes, rows_done, read_ms;
+    bool partial, wants_users, store_failed, users_failed;
     struct progress progress;
 };
 
@@ -71,6 +71,7 @@ static int on_row(void *ctx, unsigned partition, struct backup_keyspace *k,
 static int store_rows(struct create *c, struct backup_source *source, struct failure *failure)
 {
     const struct backup_visit visit = {.row = on_row, .ctx = c};
+    uint64_t begin_ms = now_ms();
     c->packer = backup_packer_create(c->store, &c->there);
     int st = backup_source_read(source, &visit, failure);
     if (st == 0)
@@ -82,6 +83,7 @@ static int store_rows(struct create *c, struct backup_source *source, struct fai
     c->new_bytes += backup_packer_new_bytes(c->packer);
     backup_packer_free(c->packer);
     c->packer = NULL;
+    c->read_ms = now_ms() - begin_ms;
     return st;
 }
 
@@ -108,12 +110,13 @@ static void remove_notes(const struct create *c, const struct backup_manifest *m
             backup_page_mended(c->store, &c->notes, &m->keyspaces[i].pages[n]);
 }
 
-/* Encrypted backups include users by default, but don't require the right to read them. */
+/* Only --with-users itself requires the right to read them. */
 static int take_users(struct create *c, struct client *client, struct failure *failure,
                       struct backup_manifest *m)
 {
     bool asked = store_with_users(c->store);
-    if (!asked && store_names_key(c->store) == NULL)
+    m->wants_users = asked || c->wants_users;
+    if (!m->wants_users && store_names_key(c->store) == NULL)
         return 0;
     int st = backup_users_get(client, failure, &m->users);
     c->users_failed = st == ST_DENIED;
@@ -213,11 +216,13 @@ static int read_all(struct create *c, struct client *client, struct failure *fai
     }
 }
 
-int backup_create(struct client *client, struct store *store, bool partial, struct failure *failure,
-                  struct backup_manifest *ret_manifest, struct backup_made *ret_made)
+int backup_create(struct client *client, struct store *store, struct backup_wish wish,
+                  struct failure *failure, struct backup_manifest *ret_manifest,
+                  struct backup_made *ret_made)
 {
     struct turn turn;
-    struct create c = {.store = store, .turn = &turn, .partial = partial};
+    struct create c = {
+        .store = store, .turn = &turn, .partial = wish.partial, .wants_users = wish.users};
     struct backup_manifest m = {0};
     struct backup_made made = {0};
     int st = turn_begin(store, false, failure, &turn);
@@ -241,6 +246,7 @@ int backup_create(struct client *client, struct store *store, bool partial, stru
     if (st == 0)
         remove_notes(&c, &m);
     made.new_bytes = c.new_bytes;
+    made.read_ms = c.read_ms;
     turn_end(&turn);
     buffer_free(&c.rows);
     store_list_free(&c.there);

@@ -10,9 +10,16 @@
 struct backup_made {
     char name[BACKUP_NAME_BYTES];
     uint64_t new_bytes; /* size of the newly written pages */
+    uint64_t read_ms;   /* how long its rows took, without waits for the cluster or for a prune */
 };
 
-/* partial: the backup may omit partitions that are down (backup/backup_partial.h). Returns
- * ST_EXISTS if the store's latest backup is from another cluster (backup/backup_origin.h). */
-int backup_create(struct client *client, struct store *store, bool partial, struct failure *failure,
-                  struct backup_manifest *ret_manifest, struct backup_made *ret_made);
+struct backup_wish {
+    bool partial; /* it may omit partitions that are down (backup/backup_partial.h) */
+    bool users;   /* it includes users if they can be read, also without --with-users */
+};
+
+/* Returns ST_EXISTS if the store's latest backup is from another cluster
+ * (backup/backup_origin.h). */
+int backup_create(struct client *client, struct store *store, struct backup_wish wish,
+                  struct failure *failure, struct backup_manifest *ret_manifest,
+                  struct backup_made *ret_made);

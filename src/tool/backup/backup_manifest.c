@@ -220,6 +220,10 @@ static char *manifest_text(const struct backup_manifest *m)
     json_object_set_new(all, "keyspaces", keyspaces);
     if (m->users.len > 0)
         json_object_set_new(all, "users", hex_json(&m->users));
+    if (m->users_hash != 0)
+        json_object_set_new(all, "users_hash", number(m->users_hash));
+    if (m->wants_users)
+        json_object_set_new(all, "wants_users", number(1));
     if (m->libraries.len > 0)
         json_object_set_new(all, "libraries", hex_json(&m->libraries));
     if (m->libraries_hash != 0)
@@ -429,6 +433,8 @@ static bool read_manifest(const json_t *all, struct backup_manifest *m)
     m->id = (int64_t)get_number(all, "id");
     m->moment_ms = get_number(all, "moment_ms");
     m->libraries_hash = get_number(all, "libraries_hash");
+    m->users_hash = get_number(all, "users_hash");
+    m->wants_users = get_number(all, "wants_users") == 1 || json_object_get(all, "users") != NULL;
     m->still_us = get_number(all, "still_us");
     m->partitions = (unsigned)get_number(all, "partitions");
     if (!json_is_array(keyspaces) || m->partitions == 0 || m->partitions > PARTITIONS_MAX ||

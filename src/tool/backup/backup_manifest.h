@@ -16,7 +16,8 @@
  * field TTLs has format 5, and "field_ttls": 1.
  *
  * A backup with function libraries has format 6. A point in time has only their hash if the
- * previous point has the same ones. */
+ * previous point has the same ones. The same goes for its users. Older builds ignore those, and
+ * restore the backup's. */
 #pragma once
 
 #include "backup/backup_page.h"
@@ -69,6 +70,8 @@ struct backup_manifest {
     struct backup_keyspace *keyspaces;
     size_t keyspace_count;
     struct buffer users;     /* see backup/backup_users.h; empty: users were left out */
+    uint64_t users_hash;     /* of a point's users; 0: it has none */
+    bool wants_users;        /* --with-users was given or inherited, even if they were denied */
     struct buffer libraries; /* the payload of FUNCTION DUMP */
     uint64_t libraries_hash; /* of that; 0: there are no libraries */
     struct backup_setting *settings;

@@ -3,7 +3,7 @@
 #include <fnmatch.h>
 #include <stddef.h>
 
-#include "backup/backup_points.h"
+#include "backup/backup_summary.h"
 
 #define X2(text) text text
 #define X4(text) X2(X2(text))
@@ -21,6 +21,7 @@ bool backup_names_is_own(const char *object)
         BACKUP_PAGES X2(HEX) "/" X4(X4(X4(HEX))),
         BACKUP_POINTS BACKUP "/" POINT,
         BACKUP_CHANGES BACKUP "/" POINT ".+(" DIGIT ")-+(" DIGIT ")",
+        BACKUP_CHANGES BACKUP "/" BACKUP_SUMMARY,
         "running/@(create|prune)-*",
     };
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++)

@@ -58,12 +58,19 @@ void backup_point_page(const struct backup_point *p, size_t keyspace, size_t pag
 int backup_points_list(struct store *s, const char *backup, struct failure *failure,
                        struct backup_point **ret_points, size_t *ret_count)
 {
+    return backup_points_list_after(s, backup, "", failure, ret_points, ret_count);
+}
+
+int backup_points_list_after(struct store *s, const char *backup, const char *after,
+                             struct failure *failure, struct backup_point **ret_points,
+                             size_t *ret_count)
+{
     char folder[BACKUP_OBJECT_BYTES] = BACKUP_POINTS;
     struct store_list all;
     size_t count = 0;
     if (backup != NULL)
         snprintf(folder, sizeof(folder), BACKUP_POINTS "%s/", backup);
-    int st = store_list(s, folder, failure, &all);
+    int st = store_list_after(s, folder, after, failure, &all);
     if (st < 0)
         return st;
     struct backup_point *points = mem_alloc((all.count + 1) * sizeof(*points));

@@ -47,6 +47,10 @@ void backup_point_page(const struct backup_point *p, size_t keyspace, size_t pag
 /* Lists the points of `backup` (NULL: of all), sorted by backup and time. The caller frees them. */
 int backup_points_list(struct store *s, const char *backup, struct failure *failure,
                        struct backup_point **ret_points, size_t *ret_count);
+/* Lists only those points of `backup` whose names sort after `after`. */
+int backup_points_list_after(struct store *s, const char *backup, const char *after,
+                             struct failure *failure, struct backup_point **ret_points,
+                             size_t *ret_count);
 
 /* Makes a point now, after a new backup if there is no usable base. `label` may be "". ST_EXISTS:
  * the label is taken. ST_INVALID: it is malformed. ST_LIMIT: several backups were made, and each

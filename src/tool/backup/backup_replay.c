@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "backup/backup_partial.h"
 #include "backup/backup_trees.h"
 #include "base/check.h"
 #include "base/codec.h"
@@ -106,6 +107,34 @@ static int parse_at(const char *at, struct failure *failure, int64_t *ret_ms)
     return 0;
 }
 
+/* Finds the last point of the backup that was made last, whatever the times of others. If it has
+ * none, points may have gone on after an earlier backup (backup/backup_points.h). Such a point is
+ * taken only if no time involved is out of order. Otherwise the result is the backup itself. */
+static int find_latest(struct store *store, const struct backup_point *points, size_t count,
+                       struct failure *failure, struct backup_point *point)
+{
+    struct backup_manifest m;
+    char last[BACKUP_NAME_BYTES];
+    uint64_t future_ms = (uint64_t)time(NULL) * 1000 + BACKUP_GAP_MS;
+    int st = backup_partial_last_whole(store, failure, last);
+    for (size_t i = 0; i < count && st == 0; i++)
+        if (strcmp(points[i].backup, last) == 0)
+            *point = points[i];
+    if (st < 0 || point->name[0] != '\0')
+        return st;
+    st = backup_manifest_get(store, last, failure, &m);
+    if (st < 0)
+        return st;
+    *point = (struct backup_point){.moment_ms = m.moment_ms};
+    memcpy(point->backup, last, sizeof(last));
+    backup_manifest_free(&m);
+    for (size_t i = 0; i < count; i++)
+        if (points[i].moment_ms > point->moment_ms && points[i].moment_ms < future_ms &&
+            strcmp(points[i].backup, last) < 0)
+            *point = points[i];
+    return 0;
+}
+
 static int choose(struct store *store, const char *at, struct failure *failure,
                   struct backup_point *ret_point)
 {
@@ -120,7 +149,9 @@ static int choose(struct store *store, const char *at, struct failure *failure,
     for (size_t i = 0; i < count && found == NULL && at[0] != '\0'; i++)
         if (strcmp(points[i].label, at) == 0 || strcmp(points[i].name, at) == 0)
             found = &points[i];
-    if (found == NULL)
+    if (found == NULL && strcmp(at, "latest") == 0)
+        st = find_latest(store, points, count, failure, &point);
+    else if (found == NULL)
         st = parse_at(at, failure, &moment_ms);
     for (size_t i = 0; i < count && moment_ms >= 0; i++)
         if (points[i].moment_ms <= (uint64_t)moment_ms &&
@@ -298,7 +329,7 @@ static int verify_changes(struct replay *r, struct failure *failure)
     const struct backup_manifest *last = &r->steps[r->count - 1].m;
     int st = 0;
     for (size_t i = 0; i < last->keyspace_count && st >= 0; i++) {
-        if (!backup_selection_has_keyspace(&r->only, last->keyspaces[i].name))
+        if (!backup_selection_has_keyspace(&r->only, last, &last->keyspaces[i]))
             continue;
         begin(r);
         while ((st = next(&r->later, &last->keyspaces[i], failure, &rows)) == 0)
@@ -380,7 +411,6 @@ static void build(const struct replay *r, const struct backup_manifest *base,
     const struct backup_manifest *last = &r->steps[r->count - 1].m;
     m->moment_ms = last->moment_ms;
     m->longest = r->longest;
-    buffer_append_slice(&m->users, buffer_slice(&base->users));
     m->libraries_hash = last->libraries_hash;
     for (size_t i = 0; i < r->count && m->libraries.len == 0; i++)
         if (r->steps[i].m.libraries_hash == m->libraries_hash)
@@ -406,6 +436,25 @@ static void build(const struct replay *r, const struct backup_manifest *base,
             k->sum.rows += page->rows;
         }
     }
+}
+
+/* Gives `m` the users of the last point that has any, or else those of the backup. */
+static void take_users(const struct replay *r, const struct backup_manifest *base,
+                       struct backup_manifest *m)
+{
+    const struct backup_manifest *last = base, *stored = base;
+    char moment[UTC_BYTES];
+    for (const struct step *s = r->steps; s < r->steps + r->count; s++) {
+        stored = s->m.users.len > 0 ? &s->m : stored;
+        last = s->m.users_hash != 0 && s->m.users_hash == stored->users_hash ? &s->m : last;
+    }
+    buffer_append_slice(&m->users, buffer_slice(&stored->users));
+    utc_text(last->moment_ms, moment);
+    if (m->users.len > 0 && last != &r->steps[r->count - 1].m)
+        fprintf(stderr,
+                "torc: WARNING: that point in time has no users, so they are restored as of %s. "
+                "Users that were deleted since, and passwords that were changed, work again.\n",
+                moment);
 }
 
 /* Checks that the collections are complete once all changes up to the point are applied. */
@@ -477,6 +526,8 @@ int backup_restore_at(struct client *client, struct store *store, const char *at
         st = backup_manifest_get(store, ret_point->backup, failure, &base);
     if (st == 0 && replays)
         build(&r, &base, &m);
+    if (st == 0 && replays && options->with_users)
+        take_users(&r, &base, &m);
     if (st == 0)
         st = verify_selected(store, options, &base, replays ? &m : &base, failure, &missing);
     if (st == 0)

@@ -5,10 +5,10 @@
 #include "backup/backup_points.h"
 #include "backup/backup_restore.h"
 
-/* at: a point's name, or a time, which selects the last point or backup at or before it. For a
- * backup, ret_point->name is "". All input is read and checked before anything is written. Only
- * damaged pages of the backup can be skipped: skipping a point's changes would bring back older
- * values. Users come from the backup. */
+/* at: a point's name, `latest`, or a time, which selects the last point or backup at or before it.
+ * For a backup, ret_point->name is "". All input is read and checked before anything is written.
+ * Only damaged pages of the backup can be skipped: skipping a point's changes would bring back
+ * older values. Users are those of the point, or else the last ones that were stored before it. */
 int backup_restore_at(struct client *client, struct store *store, const char *at,
                       const struct backup_restore_options *options, struct failure *failure,
                       struct backup_point *ret_point, struct backup_restored *ret_restored);

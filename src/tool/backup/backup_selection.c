@@ -48,9 +48,17 @@ int backup_selection_check(const struct backup_selection *s, bool with_users,
     return 0;
 }
 
-bool backup_selection_has_keyspace(const struct backup_selection *s, const char *name)
+bool backup_selection_has_keyspace(const struct backup_selection *s,
+                                   const struct backup_manifest *m, const struct backup_keyspace *k)
 {
-    return s->keyspace == NULL || strcmp(s->keyspace, name) == 0;
+    uint64_t number;
+    if (s->keyspace == NULL)
+        return true;
+    for (size_t i = 0; i < m->keyspace_count; i++)
+        if (strcmp(s->keyspace, m->keyspaces[i].name) == 0)
+            return k == &m->keyspaces[i];
+    return k->number != 0 && number_parse_u64(slice_str(s->keyspace), &number) == 0 &&
+           number == k->number;
 }
 
 bool backup_selection_has_key(const struct backup_selection *s, struct slice key)
@@ -85,7 +93,7 @@ int backup_selection_apply(const struct backup_selection *s, struct backup_manif
     if (s->keyspace == NULL)
         return 0;
     for (size_t i = 0; i < m->keyspace_count; i++) {
-        if (backup_selection_has_keyspace(s, m->keyspaces[i].name)) {
+        if (backup_selection_has_keyspace(s, m, &m->keyspaces[i])) {
             backup_manifest_keep(m, m->keyspaces[i].space);
             return 0;
         }

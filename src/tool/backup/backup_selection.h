@@ -17,12 +17,15 @@ bool backup_selection_is_all(const struct backup_selection *s);
 int backup_selection_check(const struct backup_selection *s, bool with_users,
                            struct failure *failure);
 
-bool backup_selection_has_keyspace(const struct backup_selection *s, const char *name);
+/* Whether `k`, a keyspace of `m`, is selected: by its name, or else by its database number. */
+bool backup_selection_has_keyspace(const struct backup_selection *s,
+                                   const struct backup_manifest *m,
+                                   const struct backup_keyspace *k);
 bool backup_selection_has_key(const struct backup_selection *s, struct slice key);
 /* The name in the target of a selected keyspace. */
 const char *backup_selection_target(const struct backup_selection *s, const char *name);
 
-/* Removes the other keyspaces from *m. ST_NOTFOUND: it has no keyspace of that name. */
+/* Removes the other keyspaces from *m. ST_NOTFOUND: it has no such keyspace. */
 int backup_selection_apply(const struct backup_selection *s, struct backup_manifest *m,
                            struct failure *failure);
 /* An id from 1 to INT64_MAX, equal for restores with the same selection and moment. */

@@ -72,12 +72,15 @@ static bool is_open(struct slice rules)
 
 int backup_users_get(struct client *client, struct failure *failure, struct buffer *ret_users)
 {
+    static bool has_warned; /* an archive asks for each point */
     bool plain;
     int st = list_users(client, failure, ret_users, &plain);
-    if (st == 0 && plain && !is_open(rules_of_default(buffer_slice(ret_users))))
+    if (st == 0 && plain && !has_warned && !is_open(rules_of_default(buffer_slice(ret_users)))) {
+        has_warned = true;
         fprintf(stderr,
                 "torc: the server refuses BACKUP USERS, so its setting `password` may be in "
                 "the backup, as a password of user default.\n");
+    }
     return st;
 }
 

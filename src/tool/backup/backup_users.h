@@ -1,7 +1,7 @@
 /* Users in backups: one line each in ACL LIST format, with name, rights and password hashes. The
  * hashes allow password guessing, so users are included only in encrypted backups, or on request.
- * The setting `password` is local to a node, and is left out. A point in time has no users: its
- * restore takes those of its backup. */
+ * The setting `password` is local to a node, and is left out. Points in time have users if the
+ * latest backup wants them, and so has a backup that is made for a point. */
 #pragma once
 
 #include "client/client.h"

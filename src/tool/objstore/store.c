@@ -209,12 +209,26 @@ int store_remove(struct store *s, const char *name, struct failure *failure)
 int store_list(struct store *s, const char *folder, struct failure *failure,
                struct store_list *ret_list)
 {
+    return store_list_after(s, folder, "", failure, ret_list);
+}
+
+int store_list_after(struct store *s, const char *folder, const char *after,
+                     struct failure *failure, struct store_list *ret_list)
+{
+    char start[STORE_NAME_BYTES_MAX + 1] = "";
     struct store_list list = {0};
-    int st = s->place->ops->list(s->place, folder, failure, &list);
+    size_t kept = 0;
+    if (after[0] != '\0')
+        snprintf(start, sizeof(start), "%s%s", folder, after);
+    int st = s->place->ops->list(s->place, folder, start, failure, &list);
     if (st < 0) {
         store_list_free(&list);
         return st;
     }
+    for (size_t i = 0; i < list.count; i++)
+        if (strcmp(list.items[i].name, start) > 0)
+            list.items[kept++] = list.items[i];
+    list.count = kept;
     uint64_t more = s->keyed ? STORE_SEALED_BYTES : 0;
     for (size_t i = 0; i < list.count; i++) /* report plaintext sizes */
         list.items[i].bytes -= list.items[i].bytes < more ? list.items[i].bytes : more;

@@ -1,11 +1,11 @@
-/* The object store that holds backups. Each object is written once, atomically.
+/* The object store that holds backups. Objects are written atomically.
  *
  *   torc-backup.json      marks the location as a store, and gives its format
  *   pages/ab/abcdef...    rows, named by their contents (backup/backup_page.h)
  *   backups/NAME          a backup's manifest, written last (backup/backup_manifest.h)
  *   partial/NAME          the manifest of a partial backup (backup/backup_partial.h)
  *   points/BACKUP/POINT   the manifest of a point in time (backup/backup_points.h)
- *   changes/BACKUP/...    the rows of points in time
+ *   changes/BACKUP/...    the rows of points in time, and their summary (backup/backup_summary.h)
  *   verified/NAME         that backup was restored and compared
  *   damaged/ID            the next backup stores that page again (backup/backup_page.h)
  *   follows/ID            that cluster may continue these backups (backup/backup_origin.h)
@@ -67,6 +67,9 @@ int store_remove(struct store *s, const char *name, struct failure *failure);
 /* Lists the objects whose names begin with `folder`, which ends with a slash. */
 int store_list(struct store *s, const char *folder, struct failure *failure,
                struct store_list *ret_list);
+/* The same, for only those whose names within the folder sort after `after`. */
+int store_list_after(struct store *s, const char *folder, const char *after,
+                     struct failure *failure, struct store_list *ret_list);
 /* Removes half-written objects that killed processes left under `folder`, if last modified before
  * before_ms. Folder "" covers only STORE_MARK. Errors are ignored: the next call tries again. */
 void store_clear(struct store *s, const char *folder, uint64_t before_ms);

@@ -132,8 +132,8 @@ static int dir_sync(struct store_place *p, struct failure *failure)
 static int visit(struct store_place *p, const char *folder, const char *entry,
                  struct failure *failure, struct store_list *list);
 
-static int dir_list(struct store_place *p, const char *folder, struct failure *failure,
-                    struct store_list *list)
+static int dir_list(struct store_place *p, const char *folder, const char *after,
+                    struct failure *failure, struct store_list *list)
 {
     char path[PATH_MAX];
     int st = path_of((struct dir *)p, folder, path, failure);
@@ -141,7 +141,8 @@ static int dir_list(struct store_place *p, const char *folder, struct failure *f
     if (st == 0 && dir == NULL && errno != ENOENT)
         st = failure_errno(failure, errno, "can't list", path);
     for (const char *entry; dir != NULL && (entry = folder_next(dir, path, failure, &st)) != NULL;)
-        st = visit(p, folder, entry, failure, list);
+        if (after[0] == '\0' || strcmp(entry, after + strlen(folder)) > 0)
+            st = visit(p, folder, entry, failure, list);
     if (dir != NULL)
         closedir(dir);
     return st;
@@ -170,7 +171,7 @@ static int visit(struct store_place *p, const char *folder, const char *entry,
         return errno == ENOENT ? 0 : failure_errno(failure, errno, "can't examine", path);
     if (S_ISDIR(info.st_mode)) {
         strcat(name, "/");
-        return dir_list(p, name, failure, list);
+        return dir_list(p, name, "", failure, list);
     }
     store_list_add(list, name, (uint64_t)info.st_size, (uint64_t)info.st_mtim.tv_sec * 1000);
     return 0;

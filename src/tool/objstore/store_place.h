@@ -19,9 +19,10 @@ struct store_place_ops {
                struct buffer *out);
     /* Succeeds even if the object does not exist. */
     int (*remove)(struct store_place *p, const char *name, struct failure *failure);
-    /* Adds the objects whose names begin with `folder`, in any order. */
-    int (*list)(struct store_place *p, const char *folder, struct failure *failure,
-                struct store_list *list);
+    /* Adds the objects whose names begin with `folder`, in any order. It may leave out those
+     * that do not sort after `after`, which is a whole name or "". */
+    int (*list)(struct store_place *p, const char *folder, const char *after,
+                struct failure *failure, struct store_list *list);
     /* Whether the place holds nothing, not even files of other programs. */
     int (*is_empty)(struct store_place *p, struct failure *failure, bool *ret_empty);
     /* Removes the leftovers of interrupted puts; see store_clear(). NULL if puts leave none. */

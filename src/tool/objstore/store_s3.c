@@ -146,6 +146,7 @@ static int s3_sync(struct store_place *p, struct failure *failure)
 
 struct page {
     struct store_list *list;
+    const char *after;   /* the name to start after; NULL: none */
     size_t prefix_bytes; /* length of the prefix to strip from keys */
     size_t keys, below;  /* keys on this page: all, and without the folder's own marker */
     size_t all_keys;     /* keys on all pages so far */
@@ -224,6 +225,11 @@ static int fetch_page(struct s3 *s3, const char *folder, struct failure *failure
     buffer_append_str(&query, "list-type=2&prefix=");
     s3_encode(slice_str(prefix), false, &query);
     s3_encode(slice_str(folder), false, &query);
+    if (page->after != NULL && token.len == 0) {
+        buffer_append_str(&query, "&start-after=");
+        s3_encode(slice_str(prefix), false, &query);
+        s3_encode(slice_str(page->after), false, &query);
+    }
     buffer_append_u8(&query, '\0');
     page->token = (struct buffer){0};
     page->prefix_bytes = strlen(prefix);
@@ -252,10 +258,10 @@ static int fetch_page(struct s3 *s3, const char *folder, struct failure *failure
     return st;
 }
 
-static int s3_list(struct store_place *p, const char *folder, struct failure *failure,
-                   struct store_list *list)
+static int s3_list(struct store_place *p, const char *folder, const char *after,
+                   struct failure *failure, struct store_list *list)
 {
-    struct page page = {.list = list};
+    struct page page = {.list = list, .after = after[0] != '\0' ? after : NULL};
     int st;
     do {
         st = fetch_page(s3_of(p), folder, failure, &page);
