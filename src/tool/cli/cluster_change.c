@@ -56,36 +56,69 @@ static int print_outcome(struct client *client, const struct resp_reply *before,
     return CLI_OK;
 }
 
-/* Until nothing moves any more, and the members that the status `begun` shows as being removed are
- * gone. With `begun`, other moves may still wait for dead nodes. `begun` may be NULL. */
-static int watch_moves(const struct args *args, struct client *client,
-                       const struct resp_reply *begun)
+/* What a watch waits for, besides the moves. */
+struct goal {
+    /* A status after the change. The members that it shows as being removed must go, and other
+     * moves may still wait for dead nodes. If it is NULL, no member may be in transition. */
+    const struct resp_reply *begun;
+    bool leave;    /* those that are leaving must go instead */
+    bool arrivals; /* nodes that are about to become members count too */
+};
+
+/* A user that may not see the status can still watch the moves. */
+static bool ask_members(struct client *client, const struct goal *goal, struct resp_reply *ret_now)
+{
+    struct failure failure;
+    if (goal->begun != NULL)
+        return cluster_ask_for(client, "STATUS", ret_now);
+    if (cluster_ask_status(client, &failure, ret_now) == 0)
+        return true;
+    failure_print(&failure);
+    return false;
+}
+
+static void print_progress(const struct args *args, const struct resp_reply *moves,
+                           const struct resp_reply *now, uint64_t most, bool first)
+{
+    BUFFER_AUTO struct buffer page = {0};
+    if (args->output == OUTPUT_JSON) {
+        cluster_ask_print_json(moves);
+        return;
+    }
+    cluster_page_moves(moves, most, screen_width(), &page);
+    if (cluster_page_left(moves) == 0)
+        cluster_outcome_append(now, now, false, &page); /* the members in transition */
+    screen_redraw(&page, first, false);
+}
+
+static int watch_moves(const struct args *args, struct client *client, struct goal goal)
 {
     uint64_t most = 0;
-    unsigned still = 0;
+    unsigned still = 0, arriving_ms = 0;
     for (bool first = true;; first = false) {
-        struct resp_reply moves;
-        BUFFER_AUTO struct buffer page = {0};
-        if (!cluster_ask_for(client, "MOVES", &moves))
+        REPLY_AUTO struct resp_reply moves = {0}, now = {0};
+        if (!cluster_ask_for(client, "MOVES", &moves) || !ask_members(client, &goal, &now))
             return CLI_ERROR;
         uint64_t left = cluster_page_left(&moves);
         most = left > most ? left : most;
-        bool rests =
-            left == 0 || (begun != NULL && (int64_t)left == fields_int(&moves, "waiting", 0));
-        still = rests ? still + 1 : 0;
-        if (args->output == OUTPUT_JSON) {
-            cluster_ask_print_json(&moves);
-        } else {
-            cluster_page_moves(&moves, most, screen_width(), &page);
-            screen_redraw(&page, first, false);
-        }
-        resp_reply_free(&moves);
-        REPLY_AUTO struct resp_reply now = {0};
-        if (begun != NULL && !cluster_ask_for(client, "STATUS", &now))
+        print_progress(args, &moves, &now, most, first);
+        bool arriving = goal.arrivals && left == 0 && fields_int(&moves, "arriving", 0) > 0;
+        bool rests = goal.begun == NULL
+                         ? left == 0 && !arriving && !cluster_outcome_is_pending(&now)
+                         : left == 0 || (int64_t)left == fields_int(&moves, "waiting", 0);
+        still = rests || cluster_outcome_is_out(&now) ? still + 1 : 0;
+        arriving_ms = arriving ? arriving_ms + CLUSTER_WATCH_EVERY_MS : 0;
+        if (arriving_ms > JOIN_WAIT_MS) {
+            fprintf(stderr,
+                    "torc: a new node has not become a member in %d s: see torc status there\n",
+                    JOIN_WAIT_MS / 1000);
             return CLI_ERROR;
-        enum cluster_removal removal = cluster_outcome_removal(begun, &now);
+        }
+        enum cluster_removal removal =
+            cluster_outcome_removal(goal.begun, &now, goal.leave ? "leaving" : "removing");
         if (removal == REMOVAL_CANCELLED) {
-            fputs("torc: a removal was cancelled, and its node stays: see torc status\n", stderr);
+            fprintf(stderr, "torc: a %s was cancelled, and its node stays: see torc status\n",
+                    goal.leave ? "leave" : "removal");
             return CLI_ERROR;
         }
         if (still >= SEEN_TWICE && removal == REMOVAL_DONE)
@@ -100,7 +133,7 @@ static int run_moves(const struct args *args, struct client *client)
     struct resp_reply moves;
     BUFFER_AUTO struct buffer page = {0};
     if (args->watch)
-        return watch_moves(args, client, NULL);
+        return watch_moves(args, client, (struct goal){.arrivals = true});
     if (!cluster_ask_for(client, "MOVES", &moves))
         return CLI_ERROR;
     cluster_page_moves(&moves, 0, screen_width(), &page);
@@ -225,7 +258,7 @@ static int run_join(const struct args *args, struct client *client)
     if (code == CLI_OK && advice != NULL && args->output != OUTPUT_JSON)
         puts(advice + 2);
     resp_reply_free(&reply);
-    return code == CLI_OK && args->watch ? watch_moves(args, client, NULL) : code;
+    return code == CLI_OK && args->watch ? watch_moves(args, client, (struct goal){0}) : code;
 }
 
 /* Without a name it is the node that is asked that leaves: which one that is may not be known. */
@@ -247,6 +280,26 @@ static bool confirm_leave(const struct args *args, struct client *client)
     return question_confirm(args->asker, buffer_slice(&text));
 }
 
+/* Succeeds only when the node is gone, since the next step is to stop it. */
+static int watch_leave(const struct args *args, struct client *client,
+                       const struct resp_reply *before)
+{
+    REPLY_AUTO struct resp_reply begun = {0}, after = {0};
+    if (!cluster_ask_for(client, "STATUS", &begun))
+        return CLI_ERROR;
+    int code = watch_moves(args, client, (struct goal){.begun = &begun, .leave = true});
+    if (code != CLI_OK)
+        return code;
+    if (!cluster_ask_for(client, "STATUS", &after))
+        return CLI_ERROR;
+    if (cluster_outcome_shows_removal(before, &after))
+        return CLI_OK;
+    fputs("torc: the leave was accepted, but this server lags behind, or it was cancelled: see "
+          "torc status\n",
+          stderr);
+    return CLI_ERROR;
+}
+
 static int run_leave(const struct args *args, struct client *client)
 {
     struct resp_reply reply;
@@ -260,6 +313,8 @@ static int run_leave(const struct args *args, struct client *client)
         words[count] = args->operands[count + 1];
     if (count == 1 && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) && !confirm_leave(args, client))
         return CLI_ERROR;
+    REPLY_AUTO struct resp_reply before =
+        args->watch ? status_or_nil(client) : (struct resp_reply){0};
     if (!cluster_ask(client, count, words, &reply))
         return CLI_ERROR;
     resp_reply_free(&reply);
@@ -267,7 +322,7 @@ static int run_leave(const struct args *args, struct client *client)
              ? "{\"leaving\":true}"
              : "the node is moving its partitions to the others, and leaves when it has none");
     fflush(stdout);
-    return args->watch ? watch_moves(args, client, NULL) : CLI_OK;
+    return args->watch ? watch_leave(args, client, &before) : CLI_OK;
 }
 
 /* --- rebuild --- */
@@ -292,7 +347,7 @@ static int run_rebuild(const struct args *args, struct client *client)
         screen_print(&page);
     }
     resp_reply_free(&reply);
-    return args->watch ? watch_moves(args, client, NULL) : CLI_OK;
+    return args->watch ? watch_moves(args, client, (struct goal){0}) : CLI_OK;
 }
 
 /* --- remove, replace --- */
@@ -312,7 +367,7 @@ static int run_removal(const struct args *args, struct client *client)
         !cluster_ask_for(client, "STATUS", &begun))
         return CLI_ERROR;
     if (cluster_outcome_shows_removal(&before, &begun))
-        return watch_moves(args, client, &begun);
+        return watch_moves(args, client, (struct goal){.begun = &begun});
     fputs("torc: the removal was accepted, but this server lags behind, or it was cancelled: see "
           "torc status\n",
           stderr);

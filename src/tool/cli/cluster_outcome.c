@@ -10,6 +10,21 @@ static bool is_in_state(const struct resp_reply *member, const char *state)
     return strcmp(fields_text(member, "state"), state) == 0;
 }
 
+bool cluster_outcome_is_out(const struct resp_reply *status)
+{
+    static const char out[] = "this node left the cluster or was removed";
+    const struct resp_reply *reason = fields_item(status, "reasons", 0);
+    return reason != NULL && reason->data != NULL &&
+           strncmp((const char *)reason->data, out, strlen(out)) == 0;
+}
+
+/* Returns NULL for a node that is out, and still lists itself. */
+static const struct resp_reply *member_at(const struct resp_reply *status, size_t i)
+{
+    const struct resp_reply *member = fields_item(status, "members", i);
+    return fields_int(member, "myself", 0) != 0 && cluster_outcome_is_out(status) ? NULL : member;
+}
+
 /* Returns NULL unless the member is joining, leaving or being removed. */
 static const char *pending_phrase(const struct resp_reply *member)
 {
@@ -22,7 +37,7 @@ static const char *pending_phrase(const struct resp_reply *member)
 bool cluster_outcome_is_pending(const struct resp_reply *status)
 {
     for (size_t i = 0; i < fields_count(status, "members"); i++)
-        if (pending_phrase(fields_item(status, "members", i)) != NULL)
+        if (pending_phrase(member_at(status, i)) != NULL)
             return true;
     return false;
 }
@@ -32,7 +47,7 @@ static const struct resp_reply *find(const struct resp_reply *status,
                                      const struct resp_reply *member)
 {
     for (size_t i = 0; i < fields_count(status, "members"); i++) {
-        const struct resp_reply *other = fields_item(status, "members", i);
+        const struct resp_reply *other = member_at(status, i);
         if (strcmp(fields_text(other, "id"), fields_text(member, "id")) == 0)
             return other;
     }
@@ -42,7 +57,7 @@ static const struct resp_reply *find(const struct resp_reply *status,
 bool cluster_outcome_shows_removal(const struct resp_reply *before, const struct resp_reply *after)
 {
     for (size_t i = 0; i < fields_count(before, "members"); i++) {
-        const struct resp_reply *is = find(after, fields_item(before, "members", i));
+        const struct resp_reply *is = find(after, member_at(before, i));
         if (is == NULL || is_in_state(is, "removing"))
             return true;
     }
@@ -50,12 +65,12 @@ bool cluster_outcome_shows_removal(const struct resp_reply *before, const struct
 }
 
 enum cluster_removal cluster_outcome_removal(const struct resp_reply *begun,
-                                             const struct resp_reply *now)
+                                             const struct resp_reply *now, const char *state)
 {
     for (size_t i = 0; i < fields_count(begun, "members"); i++) {
-        const struct resp_reply *was = fields_item(begun, "members", i), *is = find(now, was);
-        if (is != NULL && is_in_state(was, "removing"))
-            return is_in_state(is, "removing") ? REMOVAL_PENDING : REMOVAL_CANCELLED;
+        const struct resp_reply *was = member_at(begun, i), *is = find(now, was);
+        if (is != NULL && is_in_state(was, state))
+            return is_in_state(is, "active") ? REMOVAL_CANCELLED : REMOVAL_PENDING;
     }
     return REMOVAL_DONE;
 }
@@ -72,13 +87,15 @@ void cluster_outcome_append(const struct resp_reply *before, const struct resp_r
     if (fields_count(after, "members") == 0)
         return;
     for (size_t i = 0; i < fields_count(before, "members"); i++) {
-        const struct resp_reply *was = fields_item(before, "members", i);
-        if (find(after, was) == NULL)
+        const struct resp_reply *was = member_at(before, i);
+        if (was != NULL && find(after, was) == NULL)
             append_line(out, was,
                         removed || is_in_state(was, "removing") ? "was removed" : "has left");
     }
     for (size_t i = 0; i < fields_count(after, "members"); i++) {
-        const struct resp_reply *is = fields_item(after, "members", i), *was = find(before, is);
+        const struct resp_reply *is = member_at(after, i), *was = find(before, is);
+        if (is == NULL)
+            continue;
         if (pending_phrase(is) != NULL)
             append_line(out, is, pending_phrase(is));
         else if (was == NULL ? !fields_int(is, "myself", 0) : is_in_state(was, "joining"))

@@ -74,6 +74,8 @@ void cluster_page_moves(const struct resp_reply *moves, uint64_t most, unsigned 
     uint64_t left = cluster_page_left(moves);
     if (left == 0) {
         buffer_append_str(out, "nothing moves\n");
+        if (fields_int(moves, "arriving", 0) > 0)
+            buffer_append_str(out, "a new node is about to join\n");
         return;
     }
     if (most > 0)
