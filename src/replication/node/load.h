@@ -24,8 +24,9 @@
     X(busy_home)             /* id of a keyspace whose home keeps a shard busy */            \
     X(reshard_incarnation)   /* these two: node/reshard_status.h */                          \
     X(reshard_scanned_bytes)                                                                 \
-    X(disk_was_short) /* 1: disk_free_bytes was measured while the disk was full */          \
-    X(machine_bytes)  /* the machine's memory, or the control group's limit */
+    X(disk_was_short)       /* 1: disk_free_bytes was measured while the disk was full */    \
+    X(machine_bytes)        /* the machine's memory, or the control group's limit */         \
+    X(certificate_unusable) /* 1: the last reload of its files has failed */
 
 enum node_load_field {
 #define X(name) NODE_LOAD_##name,

@@ -19,12 +19,13 @@ struct contexts {
 };
 
 struct server_tls {
-    pthread_mutex_t lock; /* guards the fields up to reload_failures */
+    pthread_mutex_t lock; /* guards the fields up to `unusable` */
     struct contexts now;
     struct settings *settings;    /* the settings that `now` was loaded for; a reference */
     struct contexts checked;      /* loaded by CONFIG SET for `checked_for` */
     struct settings *checked_for; /* a reference, so that the address can't be reused */
     uint64_t reload_failures;
+    bool unusable;
 
     /* Owned by the main thread, or by `look` while it runs. */
     struct executor_owner owner;
@@ -108,7 +109,8 @@ struct tls_context *server_tls_context(struct server_tls *tls, enum tls_role rol
 struct server_tls_figures server_tls_figures(struct server_tls *tls)
 {
     pthread_mutex_lock(&tls->lock);
-    struct server_tls_figures figures = {.reload_failures = tls->reload_failures};
+    struct server_tls_figures figures = {.reload_failures = tls->reload_failures,
+                                         .unusable = tls->unusable};
     for (unsigned i = 0; i < TLS_ROLES; i++) { /* roles share the certificate, but not the CAs */
         int64_t expires_s = tls->now.of[i] != NULL ? tls_context_expires_s(tls->now.of[i]) : 0;
         if (expires_s != 0 && (figures.expires_s == 0 || expires_s < figures.expires_s))
@@ -144,8 +146,10 @@ int server_tls_check(struct server_tls *tls, struct settings *fresh, char *error
 void server_tls_changed(struct server_tls *tls, struct settings *now)
 {
     pthread_mutex_lock(&tls->lock);
-    if (tls->checked_for == now)
+    if (tls->checked_for == now) {
         contexts_use(tls, &tls->checked);
+        tls->unusable = false;
+    }
     contexts_drop(&tls->checked);
     settings_unref(tls->checked_for);
     tls->checked_for = NULL;
@@ -169,6 +173,7 @@ static void look_done(struct work *work)
     bool current = tls->settings == tls->look_for; /* else CONFIG SET has just reloaded */
     bool renewed = current && tls->look_st == 0 && !contexts_same(&tls->found, &tls->now);
     tls->reload_failures += current && tls->look_st < 0;
+    tls->unusable = current ? tls->look_st < 0 : tls->unusable;
     if (renewed)
         contexts_use(tls, &tls->found);
     pthread_mutex_unlock(&tls->lock);

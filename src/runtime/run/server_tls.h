@@ -19,6 +19,7 @@ struct server_tls;
 struct server_tls_figures {
     int64_t expires_s;        /* expiry of the current chain, in Unix time; 0: no certificate */
     uint64_t reload_failures; /* since the start */
+    bool unusable;            /* the last reload has failed */
 };
 
 /* Checks that the configured files are usable. If the setting comes from a file, `error` begins

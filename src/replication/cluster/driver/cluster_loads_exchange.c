@@ -3,9 +3,12 @@
  *   u8 n | n x i64, the values in their order | the hostname (cluster/view/cluster_hostnames.h)
  *   | the sizes of the node's keyspaces (cluster/status/cluster_usage.h)
  *   | its refused requests (node/refused.h) | recent flushes (node/flush_events.h)
+ *   | other members' hostnames, each: u8 254 | u64 node | u64 0 | u32 0 | u32 length | name
  *
+ * The last three have records of one shape, and each reader skips those of other kinds.
  * Newer builds may send more values. Older builds send fewer, or nothing. */
 #include "base/bytes.h"
+#include "base/codec.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/status/cluster_usage.h"
 #include "node/flush_events.h"
@@ -13,11 +16,32 @@
 #include "node/refused.h"
 #include "wire/version.h"
 
-#define TELL_US 5000000
+#define TELL_US       5000000
+#define HOSTNAME_TAG  254
+#define HOSTNAMES_MAX 16 /* a larger cluster passes on only those of members that are not alive */
 
 static void set(uint64_t *at, uint64_t value)
 {
     __atomic_store_n(at, value, __ATOMIC_RELEASE);
+}
+
+static void put_hostnames(const struct cluster *c, struct buffer *out)
+{
+    unsigned count, put = 0;
+    const struct cluster_member *members = cluster_state_members(cluster_newest(c), &count);
+    for (unsigned i = 0; i < count && put < HOSTNAMES_MAX; i++) {
+        const char *name = cluster_hostname(&c->hostnames, members[i].id);
+        const struct cluster_known *k = cluster_known_node(c, members[i].id);
+        if (name[0] == '\0' || members[i].id == c->options.self ||
+            (count > HOSTNAMES_MAX && k != NULL && k->peer.reach == CLUSTER_ALIVE))
+            continue;
+        buffer_append_u8(out, HOSTNAME_TAG);
+        buffer_append_u64(out, members[i].id);
+        buffer_append_u64(out, 0);
+        buffer_append_u32(out, 0);
+        buffer_append_sized(out, slice_str(name));
+        put++;
+    }
 }
 
 unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
@@ -38,6 +62,7 @@ unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
     if (out->len > usage) {
         refused_encode(c->shard->node->refused, now_us, out);
         flush_events_encode(c->shard->node->flush_events, c->shard->now_ms, out);
+        put_hostnames(c, out);
     }
     return 1;
 }
@@ -91,6 +116,20 @@ static void hostname_heard(struct cluster *c, uint64_t from, struct slice rest)
             cluster_hostname_set(&c->hostnames, from, slice_make(rest.data + 1, rest.data[0]));
 }
 
+/* Keeps only the names that equal this node's own: others may be outdated, and clients get them. */
+static void hostnames_heard(struct cluster *c, struct slice bytes)
+{
+    uint8_t tag;
+    uint64_t node, unused_number;
+    struct slice unused_text, name;
+    while (take_u8(&bytes, &tag) && take_u64(&bytes, &node) && take_u64(&bytes, &unused_number) &&
+           take_sized(&bytes, &unused_text) && take_sized(&bytes, &name))
+        if (tag == HOSTNAME_TAG && cluster_state_member(cluster_newest(c), node) != NULL &&
+            cluster_hostname(&c->hostnames, node)[0] == '\0' &&
+            slice_equal(name, slice_str(cluster_hostname(&c->hostnames, c->options.self))))
+            c->peer_news |= cluster_hostname_set(&c->hostnames, node, name);
+}
+
 /* The body is untrusted input. */
 void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
 {
@@ -98,6 +137,8 @@ void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
     size_t values = 1 + (size_t)count * 8;
     if (count > 0 && body.len > values)
         hostname_heard(c, from, slice_make(body.data + values, body.len - values));
+    c->peer_news |= count > 0 && !c->hostnames.heard && c->hostnames.count > 0;
+    c->hostnames.heard |= count > 0;
     struct node_load *load = place_of(c, from);
     if (count == 0 || body.len < values || load == NULL)
         return;
@@ -111,6 +152,7 @@ void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
     if (from != c->options.self)
         refused_decode(c->shard->node->refused, from, c->shard->now_us, body);
     flush_events_decode(c->shard->node->flush_events, c->shard->now_ms, body);
+    hostnames_heard(c, body);
     set(&load->node, from);
     set(&load->told_us, c->shard->now_us);
 }

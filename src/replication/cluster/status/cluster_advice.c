@@ -13,6 +13,7 @@
 #include "cluster/status/cluster_outlook.h"
 #include "cluster/status/cluster_reshard_report.h"
 #include "cluster/status/cluster_tls.h"
+#include "cluster/status/cluster_waiting.h"
 #include "cluster/view/cluster_backups.h"
 #include "cluster/view/cluster_look.h"
 #include "cluster/view/cluster_redis_mode.h"
@@ -310,7 +311,19 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
     MEM_AUTO enum remedy *remedies = mem_alloc((count + 1) * sizeof(*remedies));
     for (unsigned i = 0; i < count; i++)
         remedies[i] = remedy_of(f, h, sorted[i], &h->risks[sorted[i] - members]);
+    struct cluster_waiting waiting = cluster_waiting_removals(f->view);
+    for (unsigned i = 0; i < count && waiting.moves > 0; i++) /* waiting would not help */
+        if (sorted[i]->state == RING_REMOVING && remedies[i] != REMEDY_START)
+            remedies[i] = REMEDY_GIVEN;
     steps_groups(f, sorted, count, remedies, h);
+    if (waiting.moves > 0)
+        set_command(
+            add_step(h, waiting.node, "start node %s again: it %s, and %u %s for it%s",
+                     cluster_look_name(f->view, waiting.node),
+                     cluster_look_reach_phrase(f->view, waiting.node),
+                     COUNTED(waiting.moves, "move of a removal waits", "moves of a removal wait"),
+                     waiting.others ? " or for other nodes that are down" : ""),
+            "CLUSTER MOVES", "");
     for (unsigned i = 0; i < count; i++)
         if (remedies[i] != REMEDY_GIVEN)
             step_member(f, sorted[i], tls_fails, &h->risks[sorted[i] - members], h);
@@ -505,6 +518,17 @@ static void step_slow(const struct cluster_view *view, struct cluster_health *h)
                 m->name);
 }
 
+static void step_certificate_files(const struct cluster_facts *f, struct cluster_health *h)
+{
+    struct cluster_certificate c = cluster_certificate(f);
+    if (c.unusable > 0)
+        add_step(h, c.unusable_at,
+                 "correct the certificate files of %s%s before it restarts: tls_reload_failed in "
+                 "its log says what is wrong",
+                 c.unusable_at != 0 ? "node " : "this node",
+                 c.unusable_at != 0 ? cluster_look_name(f->view, c.unusable_at) : "");
+}
+
 void cluster_advise(const struct cluster_facts *f, struct env *links, struct cluster_health *h)
 {
     char text[CLUSTER_REASON_BYTES], build[CLUSTER_REASON_BYTES];
@@ -529,6 +553,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
     steps_recovery(f, h);
     step_damage(f, h);
     steps_restore(f, h);
+    step_certificate_files(f, h);
     uint64_t older = h->risks != NULL ? cluster_builds_step(f, build) : 0;
     if (older != 0)
         add_step(h, older, "%s", build);

@@ -29,8 +29,10 @@ static void add_reason(struct cluster_health *h, const char *word, const char *f
 static void add_reason(struct cluster_health *h, const char *word, const char *format, ...)
 {
     va_list args;
-    if (strcmp(h->word, "down") != 0)
+    if (strcmp(h->word, "down") != 0) {
         h->word = word;
+        h->outage = h->reason_count % CLUSTER_REASONS_MAX;
+    }
     if (h->reason_count == CLUSTER_REASONS_MAX) {
         h->reasons_omitted++;
         return;
@@ -272,6 +274,21 @@ static void judge_certificates(const struct cluster_facts *f, struct cluster_hea
         "clients that verify certificates are refused: the certificate of %s%s has expired%s",
         first.node != 0 ? "node " : "this node",
         first.node != 0 ? cluster_look_name(f->view, first.node) : "", others);
+}
+
+static void judge_certificate_files(const struct cluster_facts *f, struct cluster_health *h)
+{
+    char others[40] = "";
+    struct cluster_certificate c = cluster_certificate(f);
+    if (c.unusable > 1)
+        snprintf(others, sizeof(others), ", as on %u more %s",
+                 COUNTED(c.unusable - 1, "node", "nodes"));
+    if (c.unusable > 0)
+        add_reason(h, "degraded",
+                   "the certificate files of %s%s are unusable%s: it keeps its old certificate, "
+                   "but can't restart",
+                   c.unusable_at != 0 ? "node " : "this node",
+                   c.unusable_at != 0 ? cluster_look_name(f->view, c.unusable_at) : "", others);
 }
 
 /* A lagging quorum replica still accepts new writes, so its lag blocks no request. */
@@ -528,6 +545,7 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     judge_damage(f, ret_health);
     judge_restore(f, ret_health);
     judge_etcd(f, ret_health);
+    judge_certificate_files(f, ret_health);
     judge_stalls(f, ret_health);
     if (ret_health->reasons_omitted > 0)
         snprintf(ret_health->reasons[ret_health->reason_count++], CLUSTER_REASON_BYTES,
@@ -564,6 +582,7 @@ void cluster_health_say(const struct cluster_facts *f, const struct cluster_heal
                         struct buffer *out)
 {
     bool down = strcmp(h->word, "down") == 0;
+    const char *first = h->reasons[down ? h->outage : 0];
     struct cluster_warnings warnings;
     cluster_warnings(f, h, &warnings);
     if (h->reason_count == 0 && warnings.count > 0) {
@@ -574,12 +593,11 @@ void cluster_health_say(const struct cluster_facts *f, const struct cluster_heal
     }
     if (h->reason_count == 0)
         buffer_append_str(out, "All keys are served.");
-    else if (h->stands)
-        buffer_printf(out, "%c%s.", toupper((unsigned char)h->reasons[0][0]), h->reasons[0] + 1);
+    else if (down || h->stands)
+        buffer_printf(out, "%c%s.%s", toupper((unsigned char)first[0]), first + 1,
+                      down && (h->outage > 0 || !h->stands) ? " Not all keys are served." : "");
     else
-        buffer_printf(out, "%s%s.",
-                      down ? "Not all keys are served: " : "All keys are served, but ",
-                      h->reasons[0]);
+        buffer_printf(out, "All keys are served, but %s.", first);
     if (h->step_count > 0)
         buffer_printf(out, " Next: %s.", h->steps[0].text);
     else if (!down && h->risks != NULL)

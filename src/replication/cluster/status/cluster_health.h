@@ -175,6 +175,7 @@ struct cluster_health {
     const char *word; /* "ok", "degraded", "down" */
     bool stands; /* the first reason states its own impact, so it is printed without a prefix */
     unsigned reason_count, step_count;
+    unsigned outage; /* if down: the index of the first reason for that, or 0 if it was omitted */
     unsigned reasons_omitted, steps_omitted; /* if not 0, the list's last entry gives this count */
     char reasons[CLUSTER_REASONS_MAX + 1][CLUSTER_REASON_BYTES];
     struct cluster_advice steps[CLUSTER_STEPS_MAX + 1]; /* what to do, the most urgent first */

@@ -5,9 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "cluster/state/cluster_dead.h"
 #include "cluster/state/cluster_homes.h"
-#include "cluster/state/cluster_next.h"
 #include "cluster/status/cluster_builds.h"
 #include "cluster/status/cluster_isolated.h"
 #include "cluster/status/cluster_recovery_text.h"
@@ -21,7 +19,6 @@
 #include "cluster/view/cluster_redis_mode.h"
 #include "group/groups.h"
 #include "node/size_limit_text.h"
-#include "ring/diff.h"
 #include "ring/placement.h"
 #include "ring/slot.h"
 
@@ -632,30 +629,14 @@ static void put_move(const struct cluster_report *r, const struct cluster_view *
     put_waits_for(r, view, partition, row);
 }
 
-/* Counts the planned moves that have not started yet, except optional ones that wait for a dead
- * member. Adds the others that wait, and those that are stalled, to `waiting`. */
-static unsigned moves_to_come(const struct cluster_view *view, struct cluster_waiting *waiting)
+/* Counts the nodes in gossip that are not members yet, and that nothing is known to keep out. */
+static unsigned count_arriving(const struct cluster_view *view)
 {
-    struct ring_dead dead = cluster_look_dead(view);
-    const struct ring_map *map = cluster_state_map(view->state);
-    unsigned count, all = 0, used = cluster_state_layers(view->state);
-    MEM_AUTO struct placement_row *rows =
-        mem_alloc(ring_map_partitions(map) * sizeof(struct placement_row));
-    for (; used != 0; used &= used - 1) {
-        unsigned layer = (unsigned)__builtin_ctz(used);
-        if (!cluster_next_rows(view->state, dead, layer, rows))
-            return 0;
-        MEM_AUTO struct ring_move *moves = ring_diff(map, layer, rows, &count);
-        for (unsigned i = 0; i < count; i++) {
-            struct cluster_wait wait = cluster_dead_wait(view->state, dead, layer, &moves[i]);
-            all += !wait.optional;
-            cluster_waiting_add(waiting, wait.optional ? 0 : wait.node);
-        }
-        for (unsigned i = 0; i < ring_map_partitions(map); i++)
-            cluster_waiting_add(waiting, cluster_dead_stalls(view->state, dead, layer,
-                                                             ring_map_row(map, layer, i)));
-    }
-    return all;
+    unsigned count = 0;
+    for (const struct cluster_peer *p = view->peers; p < view->peers + view->peer_count; p++)
+        count += p->reach == CLUSTER_ALIVE && p->bar == CLUSTER_BAR_NONE &&
+                 cluster_state_member(view->state, p->node) == NULL;
+    return view->removed ? 0 : count;
 }
 
 void cluster_report_moves(const struct cluster_report *r)
@@ -668,8 +649,8 @@ void cluster_report_moves(const struct cluster_report *r)
     }
     shown = moving < MOVES_SHOWN_MAX ? moving : MOVES_SHOWN_MAX;
     struct cluster_waiting waiting = {0};
-    unsigned to_come = moves_to_come(view, &waiting);
-    put_map(r, 3 + cluster_waiting_fields(&waiting));
+    unsigned to_come = cluster_waiting_moves(view, &waiting), arriving = count_arriving(view);
+    put_map(r, 3 + (arriving > 0) + cluster_waiting_fields(&waiting));
     put_field_int(r, "under_way", moving);
     put_field_int(r, "to_come", to_come);
     put_text(r, "moves");
@@ -681,5 +662,7 @@ void cluster_report_moves(const struct cluster_report *r)
         put_move(r, view, i, row);
         shown--;
     }
+    if (arriving > 0)
+        put_field_int(r, "arriving", arriving);
     cluster_waiting_reply(&waiting, view, r->out);
 }

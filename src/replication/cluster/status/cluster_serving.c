@@ -1,6 +1,7 @@
 #include "cluster/status/cluster_serving.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "cluster/state/cluster_numbers.h"
 #include "cluster/view/cluster_look.h"
@@ -90,4 +91,35 @@ bool cluster_serving(const struct cluster_facts *f, struct env *links, char *why
         return false;
     }
     return !cluster_view_clustered(f->view) || partitions_served(f, links, why, why_bytes);
+}
+
+bool cluster_displaces(const struct cluster_facts *f, struct env *links, char *why,
+                       size_t why_bytes)
+{
+    const struct cluster_view *view = f->view;
+    const struct ring_member *self = cluster_look_self(view);
+    const char *own = cluster_hostname(&view->hostnames, view->self);
+    unsigned count;
+    uint64_t lost = 0;
+    bool unknown = false;
+    const struct ring_member *members = ring_map_members(cluster_state_map(view->state), &count);
+    for (const struct ring_member *m = members; own[0] != '\0' && m < members + count; m++) {
+        const char *name = cluster_hostname(&view->hostnames, m->id);
+        if (m == self || m->peer_port != self->peer_port)
+            continue;
+        bool same = strcmp(name, own) == 0, reached = cluster_reaches(f, links, m->id);
+        if (same && reached)
+            return false; /* the name stands for several machines */
+        lost = same ? m->id : lost;
+        unknown |= !reached && name[0] == '\0' && !view->hostnames.heard;
+    }
+    if (lost != 0)
+        snprintf(why, why_bytes,
+                 "node %s has this node's host name, and is down: if its data is lost, run torc "
+                 "cluster replace %s %s",
+                 cluster_look_name(view, lost), cluster_look_name(view, lost),
+                 cluster_look_name(view, view->self));
+    else if (unknown)
+        snprintf(why, why_bytes, "this node has yet to learn the other members' host names");
+    return lost != 0 || unknown;
 }

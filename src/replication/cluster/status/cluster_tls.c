@@ -41,12 +41,17 @@ struct cluster_certificate cluster_certificate(const struct cluster_facts *f)
     struct cluster_certificate first = {.expires_s = -1};
     if (!cluster_view_clustered(f->view) || cluster_state_map(f->view->state) == NULL) {
         count_in(f, 0, cluster_certificate_own(f->node), &first);
+        first.unusable = __atomic_load_n(&f->node->loads[0].values[NODE_LOAD_certificate_unusable],
+                                         __ATOMIC_RELAXED) > 0;
         return first;
     }
     MEM_AUTO const struct ring_member **members = cluster_look_sorted(f->view->state, &count);
-    for (unsigned i = 0; i < count; i++)
-        count_in(f, members[i]->id,
-                 cluster_load(f, members[i]->id, NODE_LOAD_certificate_expires_s), &first);
+    for (unsigned i = 0; i < count; i++) {
+        uint64_t id = members[i]->id;
+        count_in(f, id, cluster_load(f, id, NODE_LOAD_certificate_expires_s), &first);
+        if (cluster_load(f, id, NODE_LOAD_certificate_unusable) > 0 && first.unusable++ == 0)
+            first.unusable_at = id;
+    }
     return first;
 }
 

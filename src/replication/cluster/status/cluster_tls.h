@@ -10,10 +10,12 @@
 
 /* The certificate that expires first. */
 struct cluster_certificate {
-    uint64_t node;     /* the node that has it; 0: this standalone node */
-    int64_t expires_s; /* Unix time; -1: no node is known to have a certificate */
-    unsigned soon;     /* nodes whose certificates expire soon or have expired */
-    unsigned expired;  /* nodes whose certificates have expired */
+    uint64_t node;        /* the node that has it; 0: this standalone node */
+    int64_t expires_s;    /* Unix time; -1: no node is known to have a certificate */
+    unsigned soon;        /* nodes whose certificates expire soon or have expired */
+    unsigned expired;     /* nodes whose certificates have expired */
+    unsigned unusable;    /* nodes that can't load their certificate files */
+    uint64_t unusable_at; /* the first of those, like `node` */
 };
 struct cluster_certificate cluster_certificate(const struct cluster_facts *f);
 int64_t cluster_certificate_own(const struct node *node); /* local expiry time; -1: none */

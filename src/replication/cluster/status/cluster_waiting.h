@@ -1,4 +1,4 @@
-/* Counts the moves that wait for dead members, for CLUSTER MOVES and CLUSTER PLAN. */
+/* Counts the moves that wait for dead members, for CLUSTER MOVES, CLUSTER PLAN and advice. */
 #pragma once
 
 #include "cluster/view/cluster_view.h"
@@ -12,6 +12,12 @@ struct cluster_waiting {
 
 /* Counts a move that waits for that member. Does nothing for 0. */
 void cluster_waiting_add(struct cluster_waiting *w, uint64_t node);
+
+/* Returns the number of planned moves that have not started yet, except optional ones that wait for
+ * a dead member. Adds the others that wait, and those that are stalled, to `waiting`. */
+unsigned cluster_waiting_moves(const struct cluster_view *view, struct cluster_waiting *waiting);
+/* The waiting moves of partitions that have an owner which is being removed. */
+struct cluster_waiting cluster_waiting_removals(const struct cluster_view *view);
 
 /* The fields `waiting` and `waiting_for` end a map, and are only there if a move waits. */
 static inline unsigned cluster_waiting_fields(const struct cluster_waiting *w)

@@ -62,7 +62,7 @@ bool cluster_hostname_set(struct cluster_hostnames *names, uint64_t node, struct
 
 struct cluster_hostnames cluster_hostnames_copy(const struct cluster_hostnames *names)
 {
-    struct cluster_hostnames copy = {.count = names->count};
+    struct cluster_hostnames copy = {.count = names->count, .heard = names->heard};
     if (names->count > 0) {
         copy.list = mem_alloc(names->count * sizeof(*copy.list));
         memcpy(copy.list, names->list, names->count * sizeof(*copy.list));

@@ -3,7 +3,8 @@
  *
  *   u8 length | name, length 0: no hostname
  *
- * Older builds neither send nor read this field. Received names are saved in a file
+ * Older builds neither send nor read this field. Members also pass on each other's names, so that
+ * a new node learns of a dead member that has its own. Received names are saved in a file
  * (host/known_peers.h), so they are available right after a restart. The setting advertise-endpoint
  * decides whether clients get them. */
 #pragma once
@@ -23,6 +24,7 @@ struct cluster_hostname {
 struct cluster_hostnames {
     struct cluster_hostname *list;
     unsigned count;
+    bool heard; /* a member has sent the names that it knows, since this node started */
 };
 
 /* Returns "" if the node has no known hostname. */

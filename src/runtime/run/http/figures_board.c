@@ -191,7 +191,7 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
         .requests_per_s = UINT64_MAX, .read_p99_us = -1, .write_p99_us = -1, .hit_permille = -1};
     const struct figures_recent *r = &b->recent;
     const struct recent_point *p = r->count == 0 ? &none : figures_recent_at(r, r->count - 1);
-    int64_t expires_s = server_tls_figures(b->server->shared.tls).expires_s;
+    struct server_tls_figures tls = server_tls_figures(b->server->shared.tls);
     const struct node *node = b->server->shared.node;
     bool spread = f->at_us < metrics_read(&node->spread_until_us);
     const int64_t values[NODE_LOAD_COUNT] = {
@@ -202,7 +202,7 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
         [NODE_LOAD_disk_used_bytes] =
             (int64_t)(f->files.log_bytes + f->files.cold_bytes + f->files.snapshot_bytes),
         [NODE_LOAD_disk_free_bytes] = (int64_t)f->free_bytes,
-        [NODE_LOAD_certificate_expires_s] = expires_s == 0 ? -1 : expires_s,
+        [NODE_LOAD_certificate_expires_s] = tls.expires_s == 0 ? -1 : tls.expires_s,
         [NODE_LOAD_build] = build_stamp(build_name()),
         [NODE_LOAD_conflicts] = (int64_t)(f->node.metrics.quorum_conflicts_listed +
                                           f->node.metrics.quorum_conflicts_dropped),
@@ -213,6 +213,7 @@ static void tell(const struct figures_board *b, const struct server_figures *f)
         [NODE_LOAD_reshard_scanned_bytes] = (int64_t)metrics_read(&node->reshard.scanned_bytes),
         [NODE_LOAD_disk_was_short] = node_disk_short(node),
         [NODE_LOAD_machine_bytes] = (int64_t)metrics_read(&node->large.machine_bytes),
+        [NODE_LOAD_certificate_unusable] = tls.unusable,
     };
     for (unsigned i = 0; i < NODE_LOAD_COUNT; i++)
         __atomic_store_n(&own->values[i], values[i], __ATOMIC_RELAXED);

@@ -87,14 +87,29 @@ static bool has_caught_up(const struct server *server, const struct cluster_view
     return late == 0;
 }
 
+/* The node is standalone or a member. */
+static bool holds_its_place(struct server *server, const struct cluster_view *view,
+                            char why[SERVER_WHY_BYTES])
+{
+    struct cluster_facts facts = {.view = view, .node = server->shared.node};
+    if (!cluster_view_clustered(view))
+        return true;
+    if (cluster_look_self(view)->state != RING_REMOVING)
+        return !cluster_displaces(&facts, &server->shared.threads[0]->env, why, SERVER_WHY_BYTES);
+    snprintf(why, SERVER_WHY_BYTES, "this node is being removed from its cluster");
+    return false;
+}
+
 bool server_is_ready(struct server *server, char why[SERVER_WHY_BYTES])
 {
     if (!is_running(server, why))
         return false;
-    if (atomic_load(&server->ready))
-        return true;
     struct cluster_view *view = server_cluster_view(server);
-    bool ready = is_standalone_or_member(server, view, why) && has_caught_up(server, view, why);
+    bool was = atomic_load(&server->ready), ready;
+    if (is_standalone_or_member(server, view, why))
+        ready = holds_its_place(server, view, why) && (was || has_caught_up(server, view, why));
+    else /* a standalone node stays ready while it enters a cluster */
+        ready = was && view != NULL && !view->removed;
     cluster_view_unref(view);
     return ready;
 }
@@ -102,7 +117,7 @@ bool server_is_ready(struct server *server, char why[SERVER_WHY_BYTES])
 void server_ready_look(struct server *server)
 {
     char why[SERVER_WHY_BYTES];
-    if (server_is_ready(server, why))
+    if (!atomic_load(&server->ready) && server_is_ready(server, why))
         atomic_store(&server->ready, true);
 }
 

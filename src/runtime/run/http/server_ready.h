@@ -3,7 +3,8 @@
  *   alive    no shard's thread hangs. Nothing outside the process is checked, since a restart
  *            would not fix it.
  *   ready    the node has loaded its data, is a member of its cluster, and each of its replicas
- *            has caught up once. It stays ready until shutdown, whatever happens to the cluster.
+ *            has caught up once. Failures of other nodes don't change that. It is not ready while
+ *            it is being removed, or has the hostname of a member that is down.
  *   serving  it is alive, has its data, is a member, and serves now
  * (cluster/status/cluster_serving.h). It need not be ready: after a restart, one partition that is
  * down prevents readiness. */
@@ -16,7 +17,7 @@
 
 struct server;
 
-/* Makes readiness permanent once it is reached. Call periodically on the main thread. */
+/* Records that the replicas have caught up. Call periodically on the main thread. */
 void server_ready_look(struct server *server);
 
 bool server_is_alive(struct server *server, char why[SERVER_WHY_BYTES]);

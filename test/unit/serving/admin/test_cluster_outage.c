@@ -75,6 +75,25 @@ static void test_zone_is_down(void **state)
                 "CLUSTER MOVES");
 }
 
+/* The replicas of n3 can only go to the other nodes of its zone. */
+static void test_removal_waits_for_a_dead_node(void **state)
+{
+    found(9);
+    KILL(3);
+    expect_in("CLUSTER REMOVE n3", "+OK");
+    assess();
+    expect_step(0, "wait until other nodes have the replicas of node n3", "CLUSTER MOVES");
+    KILL(6);
+    expect_in("STATUS", "wait until other nodes have the replicas of node n3");
+    KILL(9);
+    assert_null(strstr(ask_text("STATUS"), "wait until"));
+    expect_begin(health.steps[1].text, "start node n");
+    assert_non_null(strstr(health.steps[1].text,
+                           "moves of a removal wait for it or for other nodes that are down"));
+    expect_begin(health.steps[0].text, "zone north is down: ");
+    expect_in("CLUSTER STATUS", "CLUSTER REMOVE n6");
+}
+
 static void test_zone_needs_evidence(void **state)
 {
     const enum cluster_reach hows[] = {CLUSTER_SUSPECT, CLUSTER_UNKNOWN, CLUSTER_LEFT};
@@ -183,6 +202,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         THREE(test_zone_is_down),
+        THREE(test_removal_waits_for_a_dead_node),
         THREE(test_zone_needs_evidence),
         THREE(test_learner_is_not_blamed),
         THREE(test_part_of_a_zone),

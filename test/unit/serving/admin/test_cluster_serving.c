@@ -93,6 +93,45 @@ static void test_own_faults(void **state)
     expect_why("this node is being removed from its cluster");
 }
 
+/* Publishes a view in which n1 is named a, and the others as given. All have one peer port. */
+static bool displaces(const char *second, const char *third, bool heard, char why[200])
+{
+    const struct shard *s = node->shards[0].shard;
+    const char *names[] = {"a", second, third};
+    fake_publish();
+    for (unsigned i = 0; i < ARRAY_SIZE(names); i++) {
+        const struct ring_member *m =
+            ring_map_member(cluster_state_map(s->view->state), fake_member(i));
+        ((struct ring_member *)m)->peer_port = 7401;
+        cluster_hostname_set(&s->view->hostnames, fake_member(i), slice_str(names[i]));
+    }
+    s->view->hostnames.heard = heard;
+    return cluster_displaces(&(struct cluster_facts){.view = s->view, .node = node->node}, s->env,
+                             why, 200);
+}
+
+static void test_displaces(void **state)
+{
+    char why[200];
+    assert_false(displaces("", "", false, why));
+    assert_false(displaces("b", "a", true, why));
+    node->unlinked = fake_member(2); /* before gossip has noticed */
+    assert_true(displaces("b", "a", true, why));
+    assert_string_equal(why, "node n3 has this node's host name, and is down: if its data is lost, "
+                             "run torc cluster replace n3 n1");
+    assert_false(displaces("b", "c", true, why));
+    assert_false(displaces("a", "a", true, why)); /* a name of several machines */
+    assert_false(displaces("b", "", true, why));
+    assert_true(displaces("b", "", false, why));
+    assert_string_equal(why, "this node has yet to learn the other members' host names");
+    fake_publish(); /* nodes of one machine differ in their ports */
+    const struct shard *s = node->shards[0].shard;
+    for (unsigned i = 0; i < 3; i += 2)
+        cluster_hostname_set(&s->view->hostnames, fake_member(i), slice_str("a"));
+    assert_false(cluster_displaces(&(struct cluster_facts){.view = s->view, .node = node->node},
+                                   s->env, why, sizeof(why)));
+}
+
 static void test_standalone(void **state)
 {
     expect_why(NULL);
@@ -108,8 +147,9 @@ static void test_standalone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        THREE(test_cut_off), THREE(test_some_partitions), THREE(test_election),
-        THREE(test_quorum),  THREE(test_own_faults),      ALONE(test_standalone),
+        THREE(test_cut_off),    THREE(test_some_partitions), THREE(test_election),
+        THREE(test_quorum),     THREE(test_own_faults),      THREE(test_displaces),
+        ALONE(test_standalone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

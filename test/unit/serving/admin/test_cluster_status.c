@@ -273,11 +273,33 @@ static void test_next(void **state)
                 "if it is gone for good.");
     fake_reach[1] = CLUSTER_DEAD;
     fake_publish(); /* neither dead node can be removed */
-    expect_says("Not all keys are served: 256 partitions have no majority of replicas, in keyspace "
-                "0. Next: this node may be cut off, as it reaches no majority of the voters: check "
-                "the network, and ask another node for its status.");
+    expect_says("256 partitions have no majority of replicas, in keyspace 0. Not all keys are "
+                "served. Next: this node may be cut off, as it reaches no majority of the voters: "
+                "check the network, and ask another node for its status.");
     assert_null(strstr(ask_text("CLUSTER STATUS"), "CLUSTER REMOVE"));
     expect_in("CLUSTER STATUS", "start node n2 again: without it 256 partitions have no majority");
+}
+
+/* The dead node is the first reason, but it is not why the health is down. */
+static void test_headline_names_the_outage(void **state)
+{
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    node->node->audit = NODE_AUDIT_REFUSES;
+    expect_says("This node refuses audited commands: its audit log is required, and can't be "
+                "written. Not all keys are served. Next: see whether the disk of this node's "
+                "audit-log-file is full, or hangs.");
+}
+
+static void test_moves_count_arriving_nodes(void **state)
+{
+    assert_null(strstr(ask_text("CLUSTER MOVES"), "arriving"));
+    fake_reach[3] = CLUSTER_ALIVE;
+    fake_publish();
+    expect_in("CLUSTER MOVES", "arriving\r\n:1\r\n");
+    for (unsigned i = 0; i < node->count; i++)
+        node->shards[i].shard->view->peers[2].bar = CLUSTER_BAR_REMOVED;
+    assert_null(strstr(ask_text("CLUSTER MOVES"), "arriving"));
 }
 
 /* A state has one name in machine-readable fields, in STATUS and on the status page. */
@@ -618,6 +640,8 @@ int main(void)
         THREE(test_status_page),
         THREE(test_status_of_no_member),
         THREE(test_next),
+        THREE(test_headline_names_the_outage),
+        THREE(test_moves_count_arriving_nodes),
         THREE(test_one_word_for_a_state),
         THREE(test_singular),
         THREE(test_members_order),

@@ -133,13 +133,23 @@ static void test_isolated(void **state)
     expect_not_in("STATUS", "clients of this node");
 }
 
+static void test_unusable_files(void **state)
+{
+    set_expiry(1, 100 * DAY_S);
+    set_expiry(2, 100 * DAY_S);
+    expect_in("STATUS", "health      ok\n");
+    node->node->loads[2].values[NODE_LOAD_certificate_unusable] = 1;
+    expect_in("STATUS", "degraded: the certificate files of node n3 are unusable: it keeps");
+    node->node->loads[1].values[NODE_LOAD_certificate_unusable] = 1;
+    expect_in("STATUS", "files of node n2 are unusable, as on 1 more node: ");
+    expect_in("STATUS", "correct the certificate files of node n2 before it restarts");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        THREE(test_first_to_expire),
-        ALONE(test_alone),
-        THREE(test_links),
-        THREE(test_isolated),
+        THREE(test_first_to_expire), ALONE(test_alone),    THREE(test_unusable_files),
+        THREE(test_links),           THREE(test_isolated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -194,7 +194,8 @@ function drawHealth(s) {
   document.title = [WORDS[state], s.cluster_name, s.node.name, "Torc"].filter(Boolean).join(" – ");
   show("word", WORDS[state]);
   show("says", s.says);
-  show("reasons", ...reasons.slice(1).map((reason) => make("li", "", `Also: ${reason}.`)), stale);
+  const headline = Math.max(0, reasons.findIndex((reason) => s.says.toLowerCase().startsWith(`${reason.toLowerCase()}.`)));
+  show("reasons", ...reasons.filter((_, i) => i !== headline).map((reason) => make("li", "", `Also: ${reason}.`)), stale);
   // The text of the first step is in the sentence above, so its command stands right below it.
   show("next", ...steps.filter((step, i) => i > 0 || step.command).map((step) =>
     make("li", "", step === steps[0] ? "" : `Then ${step.text}${step.command ? ": " : "."}`,
