@@ -15,7 +15,7 @@ from report import wait_for
 from server import free_port, temp_dir
 
 TIMEOUT_S = 180
-CONTROLLERS = "serviceaccount,statefulset,deployment,replicaset,job,cronjob,endpointslice,disruption"
+CONTROLLERS = "serviceaccount,statefulset,deployment,replicaset,job,cronjob,endpointslice,disruption,garbagecollector,pvc-protection"
 
 
 def etcd_server(clients):

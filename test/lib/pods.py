@@ -4,6 +4,7 @@ in Kubernetes, a restarted pod keeps its name and volume, but gets a new address
 import os
 import re
 import subprocess
+import urllib.error
 import urllib.request
 
 import names
@@ -15,6 +16,7 @@ from server import temp_dir
 
 NAMESPACE = "shop"
 HOOK_S = 240
+ZONE_LABEL = "metadata.labels['topology.kubernetes.io/zone']"
 
 # Mounts the secrets in a private /etc for the pod, keeping the files that `ip netns exec` has put there.
 MOUNT = """
@@ -83,7 +85,7 @@ class Container:
         if "secretKeyRef" in source:
             return self.secrets.values[source["secretKeyRef"]["name"]][source["secretKeyRef"]["key"]]
         if "fieldRef" in source:
-            return {"metadata.namespace": NAMESPACE, "metadata.name": self.name}[source["fieldRef"]["fieldPath"]]
+            return {"metadata.namespace": NAMESPACE, "metadata.name": self.name, ZONE_LABEL: ""}[source["fieldRef"]["fieldPath"]]
         return re.sub(r"\$\((\w+)\)", lambda found: env[found[1]], entry["value"])
 
     def env(self, **more):
@@ -139,6 +141,20 @@ class Pod:
         except OSError:
             return False
 
+    def why_not_ready(self):
+        """Returns the text of a failing readiness probe, or "" if it passes."""
+        try:
+            urllib.request.urlopen("http://%s:7402/readyz" % self.net.address(self.i), timeout=WAIT_S).close()
+            return ""
+        except urllib.error.HTTPError as answer:
+            return answer.read().decode()
+        except urllib.error.URLError as error:  # it does not listen yet
+            return str(error.reason)
+
+    def lose_volume(self):
+        check(self.process.poll() is not None, "%s runs", self.name)
+        self.volume = temp_dir()
+
     def wait_wrong_name(self):
         """Waits until torcd logs that its name is unknown or resolves to another machine. The liveness probe must still pass."""
         def found():
@@ -167,6 +183,6 @@ class Pod:
         self.ready = False
         if hook:
             said = self.run(*self.container.spec["lifecycle"]["preStop"]["exec"]["command"])
-            check(said.returncode == 0 and said.stdout.endswith("OK\n"), "the hook of %s: %s", self.name, said.stdout[-500:])
+            check(said.returncode == 0 and re.search(r"^OK(: .*)?\n\Z", said.stdout, re.M), "the hook of %s: %s", self.name, said.stdout[-500:])
         self.process.terminate()
         check_equal(self.process.wait(WAIT_S), 0, "exit code of %s" % self.name)

@@ -12,7 +12,7 @@ existingSecret: ""
 # Lowering it before the last pods have left (`torc cluster leave NODE --watch`) can cost the majority. So can a rollback that lowers it.
 replicas: 3
 
-# Of each node, which sizes itself by the limits. The memory request defaults to its limit. No request may exceed its limit.
+# Of each node, which sizes itself by the limits. The memory request defaults to its limit. A request above its limit is refused.
 # `cpu: ""` removes that request or limit.
 resources:
   requests:
@@ -55,6 +55,11 @@ backup:
   existingSecret: "" # with the keys of S3; default: NAME-backup, which may be missing if `to` is set
   keySecret: "" # with the encryption key in `key`; default: NAME-backup-key, and no encryption if that is missing
   serviceAccountName: "" # an existing account; its role can replace the keys of S3
+
+# Only while you recover from lost volumes: see the manual.
+recovery:
+  survivor: "" # a pod that has its data, such as NAME-0; all pods join it
+  foundAnew: false # that pod starts a new cluster from its data, which can't be undone
 
 # Settings of torcd. `redis-mode: standalone` becomes TORC_REDIS_MODE=standalone.
 settings:

@@ -54,7 +54,8 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop: [ALL]
-          # Nodes beyond the first three join the cluster that is there.
+          # Nodes beyond the first three join the cluster that is there. To recover from lost volumes, all pods join SURVIVOR,
+          # and FOUND_ANEW=yes makes that pod start a new cluster from its data.
           command:
             - sh
             - -c
@@ -62,6 +63,11 @@ spec:
               case $POD_NAME in
               *-[012]) export TORC_EXPECT=3 ;;
               esac
+              if [ -n "$SURVIVOR" ]; then export TORC_JOIN="$SURVIVOR.torc-peers:7401"; fi
+              if [ "$POD_NAME" = "$SURVIVOR" ] && [ "$FOUND_ANEW" = yes ]; then
+                unset TORC_EXPECT
+                export TORC_FOUND_ANEW=yes
+              fi
               exec torcd
           env:
             - name: POD_NAME
@@ -75,6 +81,7 @@ spec:
             # Pods get other addresses each time, and keep their names.
             - name: TORC_ADVERTISE_HOST
               value: $(POD_NAME).torc-peers.$(POD_NAMESPACE).svc
+            # The three that bootstrap. The service's own name could list only later pods, which would start a second cluster.
             - name: TORC_JOIN
               value: torc-0.torc-peers:7401,torc-1.torc-peers:7401,torc-2.torc-peers:7401
             - name: TORC_ADVERTISE_ENDPOINT
@@ -132,7 +139,10 @@ spec:
             - name: data
               mountPath: /var/lib/torc
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds the first two fields, so GitOps tools would report them as drift.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           app.kubernetes.io/name: torc

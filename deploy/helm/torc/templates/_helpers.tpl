@@ -80,6 +80,7 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
   "use the values under tls" (list "tls" "peer-tls" "tls-cert-file" "tls-key-file" "peer-tls-ca-cert-file")
   "remove it, since services and probes need the default" (list "port" "peer-port" "http-port" "address" "bind" "peer-address" "http-address")
   "remove it, since each pod gets its own" (list "join" "expect" "node-id" "advertise-host" "data-dir" "dir")
+  "every pod would start a cluster of its own. Use recovery.survivor and recovery.foundAnew" (list "found-anew")
   "use settings.fsync" (list "appendfsync")
   "use settings.advertise-endpoint" (list "cluster-preferred-endpoint-type")
 -}}
@@ -99,6 +100,8 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
 {{- if and .Values.backup.to (not (regexMatch "^s3://[-._a-zA-Z0-9]+(/|$)" .Values.backup.to)) -}}
 {{- fail "backup.to must be s3://BUCKET/PREFIX: a directory would be deleted with the job's pod" -}}
 {{- end -}}
+{{- include "torc.checkRequests" .Values.resources -}}
+{{- include "torc.checkRecovery" . -}}
 {{- include "torc.checkSchedule" .Values.backup.schedule -}}
 {{- $dependent := dict
   "tls" (list "required" "existingSecret")
@@ -113,6 +116,37 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
 {{- end -}}
 {{- if contains "/charts/" .Template.BasePath -}}
 {{- include "torc.checkNulls" .Values -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A quantity that the schema allows, as a number. */}}
+{{- define "torc.quantity" -}}
+{{- $text := ternary . (toJson .) (kindIs "string" .) -}}
+{{- $units := dict "" 1 "m" 1e-3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 -}}
+{{- $unit := regexFind "[a-zA-Z]*$" $text -}}
+{{- mulf (trimSuffix $unit $text) (get $units $unit) -}}
+{{- end -}}
+
+{{- define "torc.checkRequests" -}}
+{{- range $name, $request := .requests -}}
+{{- $limit := get $.limits $name -}}
+{{- if and $request (ne (toString $limit) "") (not (kindIs "invalid" $limit)) -}}
+{{- if gt (include "torc.quantity" $request | float64) (include "torc.quantity" $limit | float64) -}}
+{{- fail (printf "resources.limits.%s (%v) is below resources.requests.%s (%v): set both" $name $limit $name $request) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* After `helm upgrade --reuse-values` from an older chart, `recovery` is missing. */}}
+{{- define "torc.checkRecovery" -}}
+{{- $recovery := .Values.recovery | default dict -}}
+{{- $pods := list -}}
+{{- range until (int .Values.replicas) -}}
+{{- $pods = append $pods (printf "%s-%d" (include "torc.name" $) .) -}}
+{{- end -}}
+{{- if and (or $recovery.survivor $recovery.foundAnew) (not (has $recovery.survivor $pods)) -}}
+{{- fail (printf "recovery.survivor must name the pod that has its data: one of %s to %s" (first $pods) (last $pods)) -}}
 {{- end -}}
 {{- end -}}
 

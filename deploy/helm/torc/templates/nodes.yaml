@@ -57,7 +57,8 @@ spec:
             allowPrivilegeEscalation: false
             capabilities:
               drop: [ALL]
-          # Nodes beyond the first three join the cluster that is there.
+          # Nodes beyond the first three join the cluster that is there. To recover from lost volumes, all pods join SURVIVOR,
+          # and FOUND_ANEW=yes makes that pod start a new cluster from its data.
           command:
             - sh
             - -c
@@ -65,6 +66,11 @@ spec:
               case $POD_NAME in
               *-[012]) export TORC_EXPECT=3 ;;
               esac
+              if [ -n "$SURVIVOR" ]; then export TORC_JOIN="$SURVIVOR.{{ $name }}-peers:7401"; fi
+              if [ "$POD_NAME" = "$SURVIVOR" ] && [ "$FOUND_ANEW" = yes ]; then
+                unset TORC_EXPECT
+                export TORC_FOUND_ANEW=yes
+              fi
               exec torcd
           env:
             - name: POD_NAME
@@ -78,8 +84,17 @@ spec:
             # Pods get other addresses each time, and keep their names.
             - name: TORC_ADVERTISE_HOST
               value: $(POD_NAME).{{ $name }}-peers.$(POD_NAMESPACE).svc
+            # The three that bootstrap. The service's own name could list only later pods, which would start a second cluster.
             - name: TORC_JOIN
               value: {{ $name }}-0.{{ $name }}-peers:7401,{{ $name }}-1.{{ $name }}-peers:7401,{{ $name }}-2.{{ $name }}-peers:7401
+            {{- with .Values.recovery }}
+            {{- if .survivor }}
+            - name: SURVIVOR
+              value: {{ quote .survivor }}
+            - name: FOUND_ANEW
+              value: {{ include "torc.settingValue" (.foundAnew | default false) }}
+            {{- end }}
+            {{- end }}
             {{- range $setting, $value := .Values.settings }}
             - name: TORC_{{ upper $setting | replace "-" "_" }}
               value: {{ include "torc.settingValue" $value }}
@@ -168,7 +183,10 @@ spec:
             defaultMode: 0440
       {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds the first two fields, so GitOps tools would report them as drift.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           app.kubernetes.io/name: {{ $name }}
