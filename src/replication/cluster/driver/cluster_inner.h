@@ -220,6 +220,8 @@ struct cluster {
     unsigned refused_next;
     uint64_t tell_us, told_sizes_us; /* moves and sizes: told next; sizes were told then */
     uint64_t told_load_us;
+    uint64_t load_members_us; /* since when the cluster has had load_members members */
+    unsigned load_members;
     uint64_t unnamed_us; /* the state does not name this node's replica of the log since; 0: does */
 };
 

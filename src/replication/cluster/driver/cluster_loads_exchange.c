@@ -44,11 +44,25 @@ static void put_hostnames(const struct cluster *c, struct buffer *out)
     }
 }
 
+/* Hostnames go out each second after a change of the members. A node may be ready within seconds,
+ * and the others must know its name by then. */
+static bool is_due(struct cluster *c)
+{
+    unsigned count;
+    uint64_t now_us = c->shard->now_us;
+    cluster_state_members(cluster_newest(c), &count);
+    if (count != c->load_members)
+        c->load_members_us = now_us;
+    c->load_members = count;
+    return now_us >= c->told_load_us + TELL_US ||
+           (c->hostnames.count > 0 && now_us < c->load_members_us + TELL_US);
+}
+
 unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
 {
     const struct node_load *own = &c->shard->node->loads[0];
     uint64_t now_us = c->shard->now_us;
-    if (metrics_read(&own->told_us) == 0 || now_us < c->told_load_us + TELL_US)
+    if (metrics_read(&own->told_us) == 0 || !is_due(c))
         return 0;
     c->told_load_us = now_us;
     buffer_append_u8(out, NODE_LOAD_COUNT);
