@@ -8,6 +8,7 @@
 #include "client/interrupt.h"
 #include "client/keyspaces.h"
 #include "client/quote.h"
+#include "client/retry.h"
 
 #define NUMBER_BYTES 24
 #define WORDS_MAX    16
@@ -140,7 +141,7 @@ static int create(struct client *client, const char *name, bool quorum,
     add_option(&w, "WRITE", kind->write);
     add_option(&w, "TTL", kind->ttl_s);
     add_option(&w, "PARTITIONS", kind->one_partition);
-    int st = client_call(client, w.count, w.list, failure, &reply);
+    int st = retry_call(client, w.count, w.list, failure, &reply);
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)
@@ -208,8 +209,8 @@ int backup_keyspace_set_number(struct client *client, const char *name, unsigned
     char digits[NUMBER_BYTES];
     struct resp_reply reply;
     snprintf(digits, sizeof(digits), "%u", number);
-    int st = client_call_words(client, failure, &reply, 5,
-                               (const char *[]){"KEYSPACE", "ALTER", name, "DB", digits});
+    int st = retry_call_words(client, failure, &reply, 5,
+                              (const char *[]){"KEYSPACE", "ALTER", name, "DB", digits});
     if (st < 0)
         return st;
     if (client_error_is(&reply, "ERR"))
@@ -231,7 +232,7 @@ static int set_or_warn(struct client *client, const char *name, const char *opti
                        const char *value, const char *policy, struct failure *failure)
 {
     struct resp_reply reply;
-    int st = client_call_words(
+    int st = retry_call_words(
         client, failure, &reply, policy != NULL ? 8 : 5,
         (const char *[]){"KEYSPACE", "ALTER", name, option, value, "POLICY", policy, "FORCE"});
     if (st < 0)

@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "client/fields.h"
 #include "client/quote.h"
+#include "client/retry.h"
 #include "types/dump_libraries.h"
 
 /* Returns the index in `list`, a reply to FUNCTION LIST, of the library that has the function which
@@ -52,7 +53,7 @@ static int send_dump(struct client *client, struct slice dump, const struct resp
                                  slice_str("REPLACE")};
     resp_reply_free(reply);
     *reply = (struct resp_reply){0};
-    return client_call(client, ARRAY_SIZE(argv), argv, failure, reply);
+    return retry_call(client, ARRAY_SIZE(argv), argv, failure, reply);
 }
 
 static int remove_placeholder(struct client *client, const char *name, struct failure *failure)

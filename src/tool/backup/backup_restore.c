@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/keyspaces.h"
+#include "client/retry.h"
 #include "types/dump_libraries.h"
 
 #define SESSION_AHEAD_MS 60000 /* how far ahead a client may date the start of its SESSION */
@@ -63,8 +64,8 @@ static int set_ttl(struct restore *r, const struct backup_keyspace *k, struct fa
     char seconds[24];
     struct resp_reply reply = {0};
     snprintf(seconds, sizeof(seconds), "%" PRIu64, (k->ttl_ms + 999) / 1000);
-    int st = client_call_words(r->client, failure, &reply, 5,
-                               (const char *[]){"KEYSPACE", "ALTER", k->name, "TTL", seconds});
+    int st = retry_call_words(r->client, failure, &reply, 5,
+                              (const char *[]){"KEYSPACE", "ALTER", k->name, "TTL", seconds});
     if (st == 0 && reply.type == RESP_REPLY_ERROR)
         st = failure_set(failure, ST_DENIED, "KEYSPACE ALTER %s: %.*s%s", k->name, (int)reply.len,
                          reply.data, client_advice(&reply));
@@ -95,8 +96,8 @@ static int end_sessions(struct restore *r, struct failure *failure)
     char before[24];
     struct resp_reply reply = {0};
     snprintf(before, sizeof(before), "%" PRIu64, r->m->moment_ms + SESSION_AHEAD_MS);
-    int st = client_call_words(r->client, failure, &reply, 3,
-                               (const char *[]){"BACKUP", "ENDSESSIONS", before});
+    int st = retry_call_words(r->client, failure, &reply, 3,
+                              (const char *[]){"BACKUP", "ENDSESSIONS", before});
     if (st < 0)
         return st;
     if (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM"))

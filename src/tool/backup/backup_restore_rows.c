@@ -62,10 +62,18 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
         leave_sibling(lane, mark);
 }
 
+static int on_reconnected(void *ctx, struct failure *failure)
+{
+    const struct lane *lane = ctx;
+    return lane->of->plan->overfills ? backup_limits_overfill(lane->client, true, failure) : 0;
+}
+
 void backup_restore_begin_lanes(struct restore *r)
 {
-    static const struct sink_ops ops = {
-        .stored = on_stored, .refused = on_refused, .skipped = on_skipped};
+    static const struct sink_ops ops = {.stored = on_stored,
+                                        .refused = on_refused,
+                                        .skipped = on_skipped,
+                                        .reconnected = on_reconnected};
     CHECK(getrandom(r->token, sizeof(r->token), 0) == sizeof(r->token));
     for (unsigned i = 0; i < BACKUP_LANES; i++) {
         struct lane *lane = &r->lanes[i];
@@ -249,6 +257,8 @@ int backup_restore_rows(struct restore *r, size_t i, bool nodes, struct failure 
     const struct backup_walk walk = {.nodes = nodes, .row = nodes ? put_node : put_key, .ctx = r};
     r->plan = &r->plans[i];
     lanes_follow(r);
+    for (unsigned n = 0; n < BACKUP_LANES && !r->target.clustered; n++)
+        sink_set_standalone(r->lanes[n].sink);
     int st = 0;
     for (unsigned n = 0; n < BACKUP_LANES && r->plan->overfills && st == 0; n++)
         st = backup_limits_overfill(r->lanes[n].client, true, failure);

@@ -5,6 +5,7 @@
 
 #include "base/number.h"
 #include "client/quote.h"
+#include "client/retry.h"
 #include "wire/version.h"
 
 #define ELECTION_DEFAULT_MS 300 /* TIMING_ELECTION_MS of the server */
@@ -67,8 +68,8 @@ int backup_settings_put(struct client *client, const struct backup_target *t,
     for (size_t i = 0; i < m->setting_count && t->clustered && st == 0; i++) {
         const struct backup_setting *s = &m->settings[i];
         struct resp_reply reply = {0};
-        st = client_call_words(client, failure, &reply, 4,
-                               (const char *[]){"CLUSTER", "SET", s->name, s->value});
+        st = retry_call_words(client, failure, &reply, 4,
+                              (const char *[]){"CLUSTER", "SET", s->name, s->value});
         if (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM"))
             quote_fprintf(stderr, "torc: WARNING: setting %s \"%s\" was not restored: %.*s\n",
                           s->name, s->value, (int)reply.len, (const char *)reply.data);

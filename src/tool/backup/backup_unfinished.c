@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/retry.h"
+
 #define NUMBER_BYTES 24
 
 static uint64_t info_number(const struct resp_reply *info, const char *start)
@@ -36,8 +38,8 @@ int backup_unfinished_begin(struct client *client, const struct backup_selection
     snprintf(moment, sizeof(moment), "%" PRIu64, moment_ms);
     snprintf(id, sizeof(id), "%" PRIu64, backup_selection_id(s, moment_ms));
     int st =
-        client_call_words(client, failure, &reply, backup_selection_is_all(s) || s->replace ? 5 : 6,
-                          (const char *[]){"BACKUP", "REPORT", "RESTORING", moment, id, "SOME"});
+        retry_call_words(client, failure, &reply, backup_selection_is_all(s) || s->replace ? 5 : 6,
+                         (const char *[]){"BACKUP", "REPORT", "RESTORING", moment, id, "SOME"});
     if (st < 0)
         return st;
     if (!s->replace && (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM")))
@@ -62,8 +64,8 @@ int backup_unfinished_end(struct client *client, const struct backup_selection *
     char id[NUMBER_BYTES];
     struct resp_reply reply;
     snprintf(id, sizeof(id), "%" PRIu64, backup_selection_id(s, moment_ms));
-    int st = client_call_words(client, failure, &reply, 4,
-                               (const char *[]){"BACKUP", "REPORT", "RESTORED", id});
+    int st = retry_call_words(client, failure, &reply, 4,
+                              (const char *[]){"BACKUP", "REPORT", "RESTORED", id});
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)

@@ -18,6 +18,7 @@
 #include "client/interrupt.h"
 #include "client/layout.h"
 #include "client/print.h"
+#include "client/retry.h"
 
 #define SPARE_LINES 2 /* of the window: for the cursor, and for the command or "q quits" */
 #define WORDS_MAX   12
@@ -150,12 +151,10 @@ static bool may_improve(int st, const struct failure *failure, const struct resp
 {
     if (st < 0) {
         *ret_obstacle = slice_str(failure->text);
-        return st == ST_CLOSED || st == ST_TIMEOUT || st == ST_IO ||
-               strstr(failure->text, ": LOADING ") != NULL ||
-               strstr(failure->text, ": CLUSTERDOWN ") != NULL; /* replies to the login */
+        return retry_is_loss(st);
     }
     *ret_obstacle = resp_reply_text(reply);
-    return reply->type == RESP_REPLY_ERROR ? waiting_helps(reply)
+    return reply->type == RESP_REPLY_ERROR ? retry_helps(reply)
                                            : awaited_code(reply, ret_obstacle) != CLI_OK;
 }
 
@@ -313,7 +312,7 @@ static int run_safe_to_stop(const struct args *args, struct client *client)
         REPLY_AUTO struct resp_reply reply = {0};
         int st = client_call_words(client, &failure, &reply, (size_t)args->operand_count,
                                    (const char *const *)args->operands);
-        if (st == 0 && waiting_helps(&reply) &&
+        if (st == 0 && retry_helps(&reply) &&
             waiting_pause(&waiting, args, resp_reply_text(&reply)))
             continue;
         if (interrupt_pending())

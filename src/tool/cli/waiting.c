@@ -1,17 +1,10 @@
 #include "cli/waiting.h"
 
 #include "cli/screen.h"
-#include "client/client.h"
 #include "client/now.h"
 #include "client/options.h"
 
 #define PAUSE_MS 500
-
-bool waiting_helps(const struct resp_reply *reply)
-{
-    return client_error_is(reply, "NOTSAFE") || client_error_is(reply, "LOADING") ||
-           client_error_is(reply, "CLUSTERDOWN") || client_error_is(reply, "BUSY");
-}
 
 bool waiting_pause(struct waiting *w, const struct args *args, struct slice obstacle)
 {

@@ -16,10 +16,10 @@
 #include "client/moment.h"
 #include "client/print.h"
 #include "client/quote.h"
+#include "client/retry.h"
 #include "file/replace.h"
 
 #define BLOCK_MS       2000
-#define RETRY_MS       200
 #define FILE_BYTES_MAX (2u << 20)
 #define EVENT_FIELDS   5 /* the fields shown: kind, key, value, expiry, time */
 
@@ -126,13 +126,7 @@ static void warn(struct watch *w, const char *text)
         quote_fprintf(stderr, "torc: trying again: %s\n", text);
     w->warned = true;
     client_disconnect(w->client); /* so that the retry can pick a healthy server */
-    poll(NULL, 0, RETRY_MS);
-}
-
-static bool is_passing(const struct resp_reply *reply)
-{
-    return client_error_is(reply, "TRYAGAIN") || client_error_is(reply, "LOADING") ||
-           client_error_is(reply, "CLUSTERDOWN");
+    poll(NULL, 0, RETRY_PAUSE_MS);
 }
 
 /* Retries the command after transient errors. Any other error reply returns ST_DENIED, with its
@@ -151,7 +145,7 @@ static int call(struct watch *w, size_t argc, const struct slice *argv, struct r
         if (st == 0 && reply->type != RESP_REPLY_ERROR)
             return 0;
         if (st == 0) {
-            bool passes = is_passing(reply);
+            bool passes = retry_helps(reply);
             failure_set(&w->failure, ST_DENIED, "%.*s", (int)reply->len, (const char *)reply->data);
             resp_reply_free(reply);
             if (!passes)
@@ -208,7 +202,7 @@ static bool ask_expiries(struct watch *w, const struct resp_reply *keys,
         struct resp_reply reply;
         if (connection_receive(w->client->connection, &w->failure, &reply) < 0)
             return false;
-        bool again = is_passing(&reply);
+        bool again = retry_helps(&reply);
         if (again)
             failure_set(&w->failure, ST_AGAIN, "%.*s", (int)reply.len, (const char *)reply.data);
         expiries[i] = (struct resp_reply){.type = RESP_REPLY_NIL};

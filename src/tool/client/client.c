@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/fields.h"
+#include "client/retry.h"
 
 bool client_error_is(const struct resp_reply *reply, const char *code)
 {
@@ -67,7 +68,8 @@ static int exchange_words(struct client *client, size_t argc, const char *const 
     return exchange(client, argc, argv, failure, ret_reply);
 }
 
-/* A step of the login, which must not be answered with an error. */
+/* A step of the login, which must not be answered with an error. A server that is not ready for it
+ * counts as one that can't be reached yet. */
 static int require(struct client *client, const char *what, size_t argc, const char *const *words,
                    struct failure *failure)
 {
@@ -76,8 +78,9 @@ static int require(struct client *client, const char *what, size_t argc, const c
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)
-        st = failure_set(failure, ST_DENIED, "%s: %.*s%s", what, (int)reply.len, reply.data,
-                         client_advice(&reply));
+        st = failure_set(failure,
+                         retry_helps(&reply) && !client->interactive ? ST_CLOSED : ST_DENIED,
+                         "%s: %.*s%s", what, (int)reply.len, reply.data, client_advice(&reply));
     resp_reply_free(&reply);
     return st;
 }

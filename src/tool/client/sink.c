@@ -8,16 +8,31 @@
 #include "base/mem.h"
 #include "client/keyspaces.h"
 #include "client/quote.h"
+#include "client/retry.h"
 
 #define SEND_BYTES      (64u << 10) /* queued before the socket is troubled */
 #define KEY_SHOWN_BYTES 40          /* at most four times as long when quoted */
 
+/* What becomes of a request that is under way when it, or an earlier one, has to be sent again. */
+enum repeat {
+    REPEAT_ALWAYS,       /* it overwrites, so the last one for a key must come last again */
+    REPEAT_WITH_RECORD,  /* it appends, so its record starts again, with the DEL */
+    REPEAT_UNANSWERED,   /* its first reply counts, if there was one */
+    REPEAT_IF_UNAPPLIED, /* the same, but it fails if its outcome is unknown */
+};
+
 struct request {
+    struct request *next;
     struct sink_mark mark;
     bool follows; /* the one before it, and is not told of */
     bool is_step, ends_steps;
     bool probes; /* its reply tells the keyspace's kind */
-    size_t bytes;
+    enum repeat repeat;
+    bool was_uncertain, was_taken; /* in an earlier attempt */
+    bool has_reply;                /* none is awaited */
+    struct resp_reply reply;
+    size_t bytes, argc;
+    struct slice *argv; /* the words are copies, unless `bytes` exceeds SINK_BYTES_MAX */
 };
 
 enum keyspace_kind { KIND_UNKNOWN, KIND_PLAIN, KIND_SIBLINGS };
@@ -28,8 +43,13 @@ struct sink {
     void *ctx;
     sink_predict predict; /* NULL: commands are sent */
     void *predict_ctx;
-    struct request ring[SINK_REQUESTS_MAX];
-    size_t first, count, bytes;
+    /* A list. Those before `awaited` are the answered steps of its record. */
+    struct request *oldest, *awaited, *newest;
+    size_t count, bytes; /* from `awaited` on */
+    size_t answered_bytes;
+    bool lacks_start; /* that record was too long to keep */
+    struct retry retry;
+    bool rereads, ends_at_loss;
     bool is_full; /* -OOM has ended the run */
     /* The keyspace that was written last, named as in struct client: */
     int keyspace;
@@ -61,16 +81,40 @@ struct sink *sink_create(struct client *client, const struct sink_ops *ops, void
 
 void sink_free(struct sink *s)
 {
-    if (s != NULL)
-        buffer_free(&s->error);
+    if (s == NULL)
+        return;
+    sink_reset(s);
+    buffer_free(&s->error);
     free(s);
+}
+
+static void forget_answered(struct sink *s)
+{
+    for (struct request *r; (r = s->oldest) != s->awaited; free(r)) {
+        s->oldest = r->next;
+        resp_reply_free(&r->reply);
+    }
+    s->answered_bytes = 0;
 }
 
 void sink_reset(struct sink *s)
 {
-    s->first = s->count = s->bytes = 0;
+    s->awaited = NULL;
+    forget_answered(s);
+    s->count = s->bytes = 0;
+    s->lacks_start = false;
     s->empty_steps = 0;
     buffer_clear(&s->error);
+}
+
+void sink_set_rereading(struct sink *s)
+{
+    s->rereads = true;
+}
+
+void sink_set_standalone(struct sink *s)
+{
+    s->ends_at_loss = true;
 }
 
 void sink_spoil(struct sink *s, struct slice error)
@@ -101,33 +145,23 @@ static void answer_steps(struct sink *s, const struct sink_mark *mark)
     buffer_clear(&s->error);
 }
 
-/* Errors after which no other write would fare better. */
-static bool is_fatal(const struct resp_reply *reply)
+static int refuse_writes(const struct resp_reply *error, struct failure *failure)
 {
-    static const char *const codes[] = {
-        "DISKFULL", "OOM",        "LOADING", "NOAUTH",      "NOPERM",     "READONLY", "MISCONF",
-        "BUSY",     "MASTERDOWN", "DENIED",  "CLUSTERDOWN", "NOREPLICAS", "MOVED"};
-    for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
-        if (client_error_is(reply, codes[i]))
-            return true;
-    }
-    return false;
+    return failure_set(failure, ST_DENIED, "the server accepts no writes: %.*s%s", (int)error->len,
+                       error->data, client_advice(error));
 }
 
-static int take(struct sink *s, struct resp_reply *reply, struct failure *failure)
+/* Tells the caller of a final reply. */
+static int answer(struct sink *s, const struct request *request, const struct resp_reply *reply,
+                  struct failure *failure)
 {
-    struct request *request = &s->ring[s->first];
-    int st = 0;
     if (request->probes && reply->type != RESP_REPLY_ERROR)
         s->kind = KIND_PLAIN;
     if (request->probes && client_error_is(reply, "NEEDCONTEXT")) {
         s->kind = KIND_SIBLINGS;
-    } else if (is_fatal(reply)) {
+    } else if (retry_class_of(reply) != RETRY_OWN) {
         s->is_full = client_error_is(reply, "OOM");
-        /* a server that is starting is as good as one that can't be reached yet */
-        st = failure_set(failure, client_error_is(reply, "LOADING") ? ST_CLOSED : ST_DENIED,
-                         "the server accepts no writes: %.*s%s", (int)reply->len, reply->data,
-                         client_advice(reply));
+        return refuse_writes(reply, failure);
     } else if (request->is_step) {
         if (reply->type == RESP_REPLY_ERROR)
             sink_spoil(s, resp_reply_text(reply));
@@ -141,31 +175,145 @@ static int take(struct sink *s, struct resp_reply *reply, struct failure *failur
     } else if (!request->follows) {
         s->ops->stored(s->ctx, &request->mark);
     }
-    s->first = (s->first + 1) % SINK_REQUESTS_MAX;
-    s->count--;
-    s->bytes -= request->bytes;
-    resp_reply_free(reply);
+    return 0;
+}
+
+static int receive(struct sink *s, struct request *r, bool waits, struct failure *failure)
+{
+    if (r->has_reply)
+        return 0;
+    int st = (waits ? connection_receive : connection_try_receive)(s->client->connection, failure,
+                                                                   &r->reply);
+    r->has_reply = st == 0;
+    /* RESTOREROWS answers so if the earlier attempt was applied. */
+    if (r->was_uncertain &&
+        (client_error_is(&r->reply, "ERR A node was sent before") ||
+         client_error_is(&r->reply, "ERR The restore of this key with this token is over.")))
+        r->reply.type = RESP_REPLY_STATUS;
     return st;
 }
 
-static int wait_one(struct sink *s, struct failure *failure)
+/* --- sending again --- */
+
+static bool leaves_record_open(const struct request *r)
 {
-    struct resp_reply reply;
-    int st = connection_receive(s->client->connection, failure, &reply);
-    return st < 0 ? st : take(s, &reply, failure);
+    return r->is_step && !r->ends_steps;
+}
+
+/* Takes the request's reply away, so that it is sent again. An `error` fails it instead. */
+static void replace_reply(struct request *r, const char *error)
+{
+    resp_reply_free(&r->reply);
+    r->has_reply = error != NULL;
+    if (error != NULL)
+        r->reply = (struct resp_reply){
+            .type = RESP_REPLY_ERROR, .data = (uint8_t *)mem_strdup(error), .len = strlen(error)};
+}
+
+/* Returns whether the request's outcome is unknown. */
+static bool prepare_repeat(struct request *r)
+{
+    enum retry_class class = r->has_reply ? retry_class_of(&r->reply) : RETRY_UNCERTAIN;
+    r->was_uncertain |= class == RETRY_UNCERTAIN;
+    if (class == RETRY_UNCERTAIN && r->repeat == REPEAT_IF_UNAPPLIED)
+        replace_reply(r, "the value got no answer, and sending it again could add it twice: check "
+                         "the key with VGET");
+    else if (class != RETRY_OWN || r->repeat < REPEAT_UNANSWERED)
+        replace_reply(r, NULL);
+    return class == RETRY_UNCERTAIN;
+}
+
+/* Goes back to the start of the first record, if its remaining steps append. These steps fail
+ * instead if the record has failed anyway, or if its start is forgotten. Returns false for the
+ * latter. */
+static bool rewind_record(struct sink *s)
+{
+    bool appends = false, gives_up = s->lacks_start || sink_is_spoiled(s);
+    for (struct request *r = s->awaited; r != NULL; r = leaves_record_open(r) ? r->next : NULL) {
+        appends |= r->repeat == REPEAT_WITH_RECORD;
+        if (r->repeat == REPEAT_WITH_RECORD && gives_up)
+            replace_reply(r, "its transfer was interrupted, and it is too large to be sent again, "
+                             "so it is not stored: import it again");
+    }
+    if (!appends || gives_up)
+        return !appends || sink_is_spoiled(s);
+    for (const struct request *r = s->oldest; r != s->awaited; r = r->next) {
+        s->count++;
+        s->bytes += r->bytes;
+    }
+    s->awaited = s->oldest;
+    s->answered_bytes = s->empty_steps = 0;
+    return true;
+}
+
+/* It never returns ST_CLOSED, so that the caller does not try again after the deadline. */
+static int reconnect(struct sink *s, struct retry *retry, bool is_lost, bool is_uncertain,
+                     struct failure *failure)
+{
+    retry->timeout_ms = s->client->timeout_ms;
+    int st = is_lost && s->ends_at_loss ? failure->status
+                                        : retry_reconnect(retry, s->client, is_uncertain, failure);
+    if (st == 0 && s->ops->reconnected != NULL)
+        st = s->ops->reconnected(s->ctx, failure);
+    return st == ST_CLOSED ? (failure->status = ST_DENIED) : st;
+}
+
+/* The awaited request has failed as `failure` says. On failure the sink is empty. */
+static int resend(struct sink *s, bool is_lost, struct failure *failure)
+{
+    struct failure ignored; /* the first one is reported */
+    bool is_uncertain = false;
+    for (struct request *r = s->awaited; r != NULL; r = r->next) {
+        is_lost = is_lost || receive(s, r, true, &ignored) < 0;
+        is_uncertain |= prepare_repeat(r);
+    }
+    int st = reconnect(s, &s->retry, is_lost, is_uncertain, failure);
+    if (st == 0 && !rewind_record(s) && s->rereads)
+        st = failure->status = ST_CLOSED;
+    if (st < 0)
+        sink_reset(s);
+    for (const struct request *r = s->awaited; r != NULL; r = r->next)
+        if (!r->has_reply)
+            connection_queue(s->client->connection, r->argc, r->argv);
+    return st;
+}
+
+/* --- the pipeline --- */
+
+/* Takes the next reply, or sends the requests again. */
+static int take(struct sink *s, bool waits, struct failure *failure)
+{
+    struct request *r = s->awaited;
+    int st = receive(s, r, waits, failure);
+    if (st < 0)
+        return retry_is_loss(st) ? resend(s, true, failure) : st;
+    if (retry_helps(&r->reply)) {
+        refuse_writes(&r->reply, failure);
+        return resend(s, false, failure);
+    }
+    st = answer(s, r, &r->reply, failure);
+    replace_reply(r, NULL);
+    if (!r->was_taken)
+        s->retry.failures = 0;
+    r->was_taken = true;
+    s->awaited = r->next;
+    s->count--;
+    s->bytes -= r->bytes;
+    s->answered_bytes += sizeof(*r) + r->argc * sizeof(*r->argv) + r->bytes;
+    s->lacks_start =
+        leaves_record_open(r) && (s->lacks_start || s->answered_bytes > SINK_BYTES_MAX);
+    if (!leaves_record_open(r) || s->lacks_start)
+        forget_answered(s);
+    return st;
 }
 
 /* Takes the answers that are there. */
 static int drain(struct sink *s, struct failure *failure)
 {
-    struct resp_reply reply;
     int st = 0;
-    while (st == 0 && s->count > 0) {
-        st = connection_try_receive(s->client->connection, failure, &reply);
-        if (st == 0)
-            st = take(s, &reply, failure);
-    }
-    return st == ST_AGAIN ? 0 : st;
+    while (st == 0 && s->count > 0)
+        st = take(s, false, failure);
+    return st == ST_AGAIN && s->count > 0 ? 0 : st; /* else resend() was interrupted */
 }
 
 void sink_set_dry(struct sink *s, sink_predict predict, void *ctx)
@@ -175,42 +323,57 @@ void sink_set_dry(struct sink *s, sink_predict predict, void *ctx)
 }
 
 static int take_prediction(struct sink *s, size_t argc, const struct slice *argv,
-                           struct request request, struct failure *failure)
+                           const struct request *request, struct failure *failure)
 {
-    struct buffer error = {0};
+    BUFFER_AUTO struct buffer error = {0};
     struct resp_reply reply = {.type = RESP_REPLY_INTEGER};
     int st = s->predict(s->predict_ctx, argc, argv, &error, failure);
-    if (st < 0 || error.len == 0) {
-        buffer_free(&error);
-    } else { /* the reply owns the bytes */
+    if (error.len > 0) {
         buffer_append_u8(&error, '\0');
         reply =
             (struct resp_reply){.type = RESP_REPLY_ERROR, .data = error.data, .len = error.len - 1};
     }
-    if (st < 0)
-        return st;
-    CHECK(s->count == 0);
-    s->ring[s->first] = request;
+    return st < 0 ? st : answer(s, request, &reply, failure);
+}
+
+static void keep(struct sink *s, const struct request *request, const struct slice *argv)
+{
+    size_t copied = request->bytes <= SINK_BYTES_MAX ? request->bytes : 0;
+    struct request *r = mem_alloc(sizeof(*r) + request->argc * sizeof(*argv) + copied);
+    *r = *request;
+    r->argv = memcpy(r + 1, argv, r->argc * sizeof(*argv));
+    uint8_t *at = (uint8_t *)(r->argv + r->argc);
+    for (size_t i = 0; copied > 0 && i < r->argc; at += argv[i++].len)
+        r->argv[i].data = argv[i].len > 0 ? memcpy(at, argv[i].data, argv[i].len) : at;
+    *(s->oldest == NULL ? &s->oldest : &s->newest->next) = r;
+    s->newest = r;
+    s->awaited = s->awaited != NULL ? s->awaited : r;
     s->count++;
-    return take(s, &reply, failure);
+    s->bytes += r->bytes;
 }
 
 static int queue(struct sink *s, size_t argc, const struct slice *argv, struct request request,
                  struct failure *failure)
 {
     if (s->predict != NULL)
-        return take_prediction(s, argc, argv, request, failure);
-    for (size_t i = 1; i < argc; i++)
+        return take_prediction(s, argc, argv, &request, failure);
+    request.argc = argc;
+    for (size_t i = 0; i < argc; i++)
         request.bytes += argv[i].len;
+    if (slice_is_word(argv[0], "restorerows"))
+        request.repeat = REPEAT_UNANSWERED;
     int st = client_connect(s->client, failure);
-    while (st == 0 && (s->count == SINK_REQUESTS_MAX ||
+    if (retry_is_loss(st))
+        st = reconnect(s, &s->retry, true, false, failure);
+    while (st == 0 && (s->count >= SINK_REQUESTS_MAX ||
                        (s->count > 0 && s->bytes + request.bytes > SINK_BYTES_MAX)))
-        st = wait_one(s, failure);
+        st = take(s, true, failure);
     if (st < 0)
         return st;
     connection_queue(s->client->connection, argc, argv);
-    s->ring[(s->first + s->count++) % SINK_REQUESTS_MAX] = request;
-    s->bytes += request.bytes;
+    keep(s, &request, argv);
+    if (request.bytes > SINK_BYTES_MAX) /* its words are borrowed */
+        return sink_finish(s, failure);
     return connection_unsent_bytes(s->client->connection) < SEND_BYTES ? 0 : drain(s, failure);
 }
 
@@ -222,19 +385,23 @@ int sink_command(struct sink *s, size_t argc, const struct slice *argv, bool cou
 
 int sink_step(struct sink *s, size_t argc, const struct slice *argv, struct failure *failure)
 {
-    return queue(s, argc, argv, (struct request){.is_step = true}, failure);
+    struct request request = {.is_step = true};
+    if (slice_is_word(argv[0], "rpush") || slice_is_word(argv[0], "xadd") ||
+        slice_is_word(argv[0], "xgroup"))
+        request.repeat = REPEAT_WITH_RECORD;
+    return queue(s, argc, argv, request, failure);
 }
 
 void sink_end_steps(struct sink *s, const struct sink_mark *mark)
 {
     if (s->count == 0) {
         answer_steps(s, mark);
+        sink_reset(s);
         return;
     }
-    struct request *last = &s->ring[(s->first + s->count - 1) % SINK_REQUESTS_MAX];
-    CHECK(last->is_step && !last->ends_steps);
-    last->ends_steps = true;
-    last->mark = *mark;
+    CHECK(leaves_record_open(s->newest));
+    s->newest->ends_steps = true;
+    s->newest->mark = *mark;
 }
 
 static enum keyspace_kind kind_of_current(const struct sink *s)
@@ -272,7 +439,7 @@ int sink_put(struct sink *s, const struct sink_write *write, const struct sink_m
     const struct slice set[] = {slice_str("SET"), write->key, write->value,
                                 slice_str(write->expires_at_ms ? "PXAT" : "PX"), slice_str(number)};
     const struct slice persist[] = {slice_str("PERSIST"), write->key};
-    const struct request request = {.mark = *mark, .follows = write->uncounted};
+    struct request request = {.mark = *mark, .follows = write->uncounted};
     enum keyspace_kind kind = kind_of_current(s);
     int st = 0;
     if (kind != KIND_SIBLINGS)
@@ -287,6 +454,7 @@ int sink_put(struct sink *s, const struct sink_write *write, const struct sink_m
                                  write->value,
                                  expiry ? set[3] : persist[0],
                                  set[4]};
+    request.repeat = REPEAT_IF_UNAPPLIED;
     return queue(s, expiry ? 6 : write->for_good ? 5 : 4, vset, request, failure);
 }
 
@@ -302,15 +470,16 @@ int sink_put_missing(struct sink *s, const struct sink_write *write, const struc
                                 slice_str("NX"),  slice_str("PXAT"), slice_str(number)};
     const struct slice eval[] = {slice_str("EVAL"), slice_str(script), slice_str("1"), write->key,
                                  write->value};
+    const struct request request = {.mark = *mark, .repeat = REPEAT_UNANSWERED};
     if (write->for_good)
-        return sink_command(s, ARRAY_SIZE(eval), eval, true, mark, failure);
-    return sink_command(s, write->expires_at_ms ? 6 : 4, set, true, mark, failure);
+        return queue(s, ARRAY_SIZE(eval), eval, request, failure);
+    return queue(s, write->expires_at_ms ? 6 : 4, set, request, failure);
 }
 
 static int delete_key(struct sink *s, struct slice key, struct failure *failure)
 {
     REPLY_AUTO struct resp_reply reply = {0};
-    int st = client_call(s->client, 2, (struct slice[]){slice_str("DEL"), key}, failure, &reply);
+    int st = retry_call(s->client, 2, (struct slice[]){slice_str("DEL"), key}, failure, &reply);
     if (st == 0 && reply.type == RESP_REPLY_ERROR)
         st = failure_set(failure, ST_DENIED, "a key that is stored in part can't be deleted: %s",
                          (const char *)reply.data);
@@ -328,11 +497,17 @@ int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_b
     first.value.len = part_bytes;
     if (!evicts) /* the TTL comes last: SETRANGE would pad an expired key with zeros */
         first = (struct sink_write){.key = first.key, .value = first.value, .for_good = true};
-    int st = sink_put(s, &first, mark, failure);
-    if (st == 0)
-        st = sink_finish(s, failure);
-    for (size_t at = part_bytes; st == 0 && at < value.len; at += part_bytes) {
+    struct retry retry = {0};
+    int st = 0;
+    for (size_t at = 0; st == 0 && at < value.len;) {
         REPLY_AUTO struct resp_reply length = {0};
+        if (at == 0) {
+            st = sink_put(s, &first, mark, failure);
+            st = st < 0 ? st : sink_finish(s, failure);
+            first.uncounted = true;
+            at = part_bytes;
+            continue;
+        }
         size_t len = value.len - at < part_bytes ? value.len - at : part_bytes;
         snprintf(number, sizeof(number), "%zu", at);
         const struct slice part = slice_make(value.data + at, len);
@@ -340,10 +515,18 @@ int sink_put_parts(struct sink *s, const struct sink_write *write, size_t part_b
         const struct slice set[] = {slice_str("SETRANGE"), write->key, slice_str(number), part};
         st = evicts ? client_call(s->client, ARRAY_SIZE(append), append, failure, &length)
                     : client_call(s->client, ARRAY_SIZE(set), set, failure, &length);
+        if (retry_is_loss(st) || retry_helps(&length)) { /* the value starts again */
+            if (st == 0)
+                refuse_writes(&length, failure);
+            st = reconnect(s, &retry, st < 0, retry_class_of(&length) != RETRY_TEMPORARY, failure);
+            at = 0;
+            continue;
+        }
         if (st == 0 && length.type == RESP_REPLY_ERROR)
             s->ops->refused(s->ctx, mark, resp_reply_text(&length));
         if (st == 0 && length.integer != (int64_t)(at + len))
             return delete_key(s, write->key, failure);
+        at += len;
     }
     if (st < 0 || evicts || write->expires_at_ms == 0)
         return st;
@@ -358,11 +541,9 @@ void sink_abandon_key(struct sink *s, struct slice key)
     struct failure ignored; /* the caller reports the first failure */
     if (!s->is_full || s->predict != NULL)
         return;
-    for (; s->count > 0; s->count--) {
-        REPLY_AUTO struct resp_reply reply = {0};
-        if (connection_receive(s->client->connection, &ignored, &reply) < 0)
+    for (struct request *r = s->awaited; r != NULL; r = r->next)
+        if (receive(s, r, true, &ignored) < 0)
             return;
-    }
     sink_reset(s);
     delete_key(s, key, &ignored);
 }
@@ -371,6 +552,6 @@ int sink_finish(struct sink *s, struct failure *failure)
 {
     int st = 0;
     while (st == 0 && s->count > 0)
-        st = wait_one(s, failure);
+        st = take(s, true, failure);
     return st;
 }

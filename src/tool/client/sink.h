@@ -1,8 +1,13 @@
 /* Writes many keys to a server through one pipeline, bounded in requests and in bytes. Each write
  * carries a mark of its caller, and every answer, in order, comes back to him with it.
  *
- * A server that can't take writes at all (disk full, no memory, no login, still loading ...) ends
- * the run: what follows would fail alike. An error about one key goes to the caller.
+ * An error about one key goes to the caller. One that no other write would escape, such as a full
+ * disk, ends the run. After a temporary error or a lost connection (client/retry.h), the sink sends
+ * the writes again from the first that failed, in order, so the last one for a key still wins.
+ *
+ * - A list or stream starts again at its first step. The sink keeps SINK_BYTES_MAX of its answered
+ *   steps; a longer one is refused, or the caller reads it again.
+ * - A sibling whose outcome is unknown is refused, since it could be added twice.
  *
  * In a keyspace with SIBLINGS a write adds its value to those of the key. The reply to the first
  * SET tells whether it is one, so that needs no right beyond writing. */
@@ -30,12 +35,19 @@ struct sink_ops {
     void (*refused)(void *ctx, const struct sink_mark *mark, struct slice error);
     /* Optional. Replaces stored() if the reply is null: the write's condition did not hold. */
     void (*skipped)(void *ctx, const struct sink_mark *mark);
+    /* Optional. Prepares a new connection, before writes are sent again. */
+    int (*reconnected)(void *ctx, struct failure *failure);
 };
 
 struct sink;
 
 struct sink *sink_create(struct client *client, const struct sink_ops *ops, void *ctx);
 void sink_free(struct sink *sink);
+/* The caller can read its records again. So one that is too long to be sent again is not refused:
+ * the call fails with ST_CLOSED, and all unanswered records are forgotten. */
+void sink_set_rereading(struct sink *sink);
+/* A lost connection ends the run, since such a server may return without its last writes. */
+void sink_set_standalone(struct sink *sink);
 
 /* From now on nothing is sent. predict() answers each command: with an error's text in *error, or
  * with nothing for success. Not for sink_put_parts(). */

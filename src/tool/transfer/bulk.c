@@ -9,6 +9,7 @@
 #include "client/interrupt.h"
 #include "client/limits.h"
 #include "client/now.h"
+#include "client/retry.h"
 #include "transfer/spool.h"
 #include "types/tree_load.h"
 
@@ -78,7 +79,8 @@ static void batch_number(struct bulk *b, uint64_t number)
     leaf_append_word(&b->batch, slice_make(text, number_format_u64(text, number)));
 }
 
-/* Sends the batch as a step of the sink, or waits for its reply if `ret_reply` is given. */
+/* Sends the batch as a step of the sink. With `ret_reply` it must be safe to repeat, and its reply
+ * is awaited. */
 static void send_batch(struct bulk *b, const char *word, struct resp_reply *ret_reply)
 {
     struct slice argv[COMMAND_WORDS + 2 * BATCH_NODES] = {
@@ -89,7 +91,7 @@ static void send_batch(struct bulk *b, const char *word, struct resp_reply *ret_
     if (b->status == 0 && interrupt_pending())
         b->status = failure_set(b->failure, ST_AGAIN, "interrupted.");
     if (b->status == 0 && argc > COMMAND_WORDS)
-        b->status = ret_reply != NULL ? client_call(b->client, argc, argv, b->failure, ret_reply)
+        b->status = ret_reply != NULL ? retry_call(b->client, argc, argv, b->failure, ret_reply)
                                       : sink_step(b->sink, argc, argv, b->failure);
     buffer_clear(&b->batch);
 }
@@ -256,7 +258,7 @@ static void ask_expiry(struct bulk *b, struct resp_reply *ret_reply)
     if (b->status == 0)
         b->status = sink_finish(b->sink, b->failure);
     if (b->status == 0)
-        b->status = client_call(b->client, ARRAY_SIZE(argv), argv, b->failure, ret_reply);
+        b->status = retry_call(b->client, ARRAY_SIZE(argv), argv, b->failure, ret_reply);
 }
 
 /* The server's `timeout` closes idle connections, and the user may lack the right to PING. */

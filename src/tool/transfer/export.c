@@ -18,6 +18,7 @@
 #include "client/print.h"
 #include "client/progress.h"
 #include "client/quote.h"
+#include "client/retry.h"
 #include "file/replace.h"
 #include "transfer/csv.h"
 #include "transfer/export_libraries.h"
@@ -113,7 +114,10 @@ static int begin_rdb(struct export *ex, struct client *client, struct failure *f
     REPLY_AUTO struct resp_reply dump = {0};
     if (isatty(ex->fd))
         return failure_set(failure, ST_INVALID, "RDB is binary: name a file, or pipe the output.");
-    int st = client_call_words(client, failure, &dump, 2, (const char *[]){"FUNCTION", "DUMP"});
+    int st = retry_call_words(client, failure, &dump, 2, (const char *[]){"FUNCTION", "DUMP"});
+    if (retry_helps(&dump))
+        return failure_set(failure, ST_CLOSED, "the server refuses FUNCTION DUMP: %s",
+                           (const char *)dump.data);
     if (dump.type == RESP_REPLY_ERROR && !client_error_is(&dump, "ERR unknown"))
         quote_fprintf(stderr, "torc: function libraries are left out: %s\n",
                       (const char *)dump.data);
@@ -262,14 +266,23 @@ static int close_output(struct export *ex, int st, struct failure *failure)
 
 static int export_current(struct export *ex, struct client *client, struct failure *failure)
 {
+    REPLY_AUTO struct resp_reply hello = {0};
+    struct scan_repeats repeats = {.retry.timeout_ms = client->timeout_ms};
+    int st = client_call_words(client, failure, &hello, 1, (const char *[]){"HELLO"});
+    /* A standalone server has no failover, and may return without its keys. */
     const struct scan_from from = {.client = client,
+                                   .repeats = client_hello_clustered(&hello) ? &repeats : NULL,
                                    .name = "the server",
                                    .advice = client_advice,
                                    .is_torc = true,
                                    .retract = on_retract,
                                    .only_strings = args_format_is_table(ex->format)};
-    int st = ex->format == FILE_RDB ? select_rdb(ex, client, failure) : 0;
-    return st < 0 ? st : scan_run(&from, ex->args->match, on_item, ex, &ex->counts, failure);
+    if (st == 0 && ex->format == FILE_RDB)
+        st = select_rdb(ex, client, failure);
+    if (st == 0)
+        st = scan_run(&from, ex->args->match, on_item, ex, &ex->counts, failure);
+    buffer_free(&repeats.requests);
+    return st;
 }
 
 /* All keyspaces that hold keys, one after the other. */

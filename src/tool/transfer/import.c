@@ -14,6 +14,7 @@
 #include "client/print.h"
 #include "client/progress.h"
 #include "client/quote.h"
+#include "client/retry.h"
 #include "client/sink.h"
 #include "transfer/bulk.h"
 #include "transfer/dry_run.h"
@@ -25,10 +26,8 @@
 #include "transfer/seen.h"
 #include "transfer/source.h"
 
-#define SHOWN_ERRORS_MAX   10
-#define SAVE_EVERY_MS      1000
-#define RECONNECTS_MAX     5 /* in a row, without a record between */
-#define RECONNECT_PAUSE_MS 500
+#define SHOWN_ERRORS_MAX 10
+#define SAVE_EVERY_MS    1000
 
 struct import {
     const struct args *args;
@@ -63,7 +62,7 @@ struct import {
     uint64_t resumed;          /* records stored by earlier runs */
     uint64_t expired;          /* before this import, so not stored */
     uint64_t shown_errors;
-    int reconnects; /* since the last answer */
+    struct retry retry;
     bool keeps_state;
     struct progress progress;
     uint64_t saved_ms;
@@ -88,7 +87,7 @@ static void save_state(struct import *im)
 static void advance(struct import *im, const struct sink_mark *mark)
 {
     im->state.place = mark->behind;
-    im->reconnects = 0;
+    im->retry.failures = 0;
     progress_update(&im->progress, input_progress(im->input, mark->behind), im->state.file_bytes,
                     im->state.stored - im->resumed);
     if (im->keeps_state && now_ms() - im->saved_ms >= SAVE_EVERY_MS)
@@ -402,16 +401,11 @@ static int seek_unanswered(struct import *im, struct failure *failure)
                       failure);
 }
 
-/* After a lost connection: back to the first record that was not answered. */
+/* After a failure that the sink could not retry: back to the first record that was not answered. */
 static int start_again(struct import *im, struct failure *failure)
 {
-    if (input_bytes(im->input) == 0 || im->reconnects >= RECONNECTS_MAX)
+    if (input_bytes(im->input) == 0 || retry_reconnect(&im->retry, im->client, false, failure) < 0)
         return failure->status;
-    im->reconnects++;
-    client_disconnect(im->client);
-    interrupt_poll(NULL, 0, RECONNECT_PAUSE_MS * im->reconnects);
-    if (interrupt_pending())
-        return failure_set(failure, ST_AGAIN, "interrupted.");
     sink_reset(im->sink);
     return seek_unanswered(im, failure);
 }
@@ -519,6 +513,8 @@ static int begin(struct import *im, struct failure *failure)
         return st;
     im->input = source_input(im->source);
     im->snapshot = source_snapshot(im->source);
+    if (input_bytes(im->input) > 0)
+        sink_set_rereading(im->sink);
     BUFFER_AUTO struct buffer server = {0};
     address_append(&server, &im->client->address);
     if (im->client->keyspace_name[0] != '\0')
@@ -652,6 +648,7 @@ int import_run(const struct args *args, struct client *client)
         .path = args->operands[0],
         .client = client,
         .seen.keys_max = SEEN_KEYS_MAX,
+        .retry.timeout_ms = client->timeout_ms,
     };
     im.sink = sink_create(client, &ops, &im);
     im.bulk = bulk_create(args->dry_run ? NULL : client, im.sink);

@@ -5,6 +5,7 @@
 #include "base/plural.h"
 #include "client/fields.h"
 #include "client/quote.h"
+#include "client/retry.h"
 #include "types/dump_libraries.h"
 
 #define KEPT_BYTES_MAX (16u << 20) /* more than a server takes */
@@ -48,7 +49,7 @@ static int restore(struct import_libraries *l, struct client *target, struct fai
     dump_seal(&l->records, 0);
     const struct slice argv[] = {slice_str("FUNCTION"), slice_str("RESTORE"),
                                  buffer_slice(&l->records), slice_str("REPLACE")};
-    int st = client_call(target, 4, argv, failure, &reply);
+    int st = retry_call(target, 4, argv, failure, &reply);
     if (st < 0)
         return st;
     if (says(&reply, "ERR unknown") || says(&reply, "does not know feature")) {

@@ -10,6 +10,7 @@
 #include "client/now.h"
 #include "ring/slot.h"
 #include "transfer/scan_collections.h"
+#include "types/leaf.h"
 
 #define COUNT             "1000"
 #define SCAN_VALUES_BYTES "8388608"
@@ -68,11 +69,8 @@ static void count_left(struct scan *s, struct slice key, struct slice type)
 
 static int status_of(const struct resp_reply *error)
 {
-    static const char *const passing[] = {"CLUSTERDOWN", "TRYAGAIN", "LOADING", "BUSY",
-                                          "MASTERDOWN"};
-    for (size_t i = 0; i < ARRAY_SIZE(passing); i++)
-        if (client_error_is(error, passing[i]))
-            return ST_CLOSED;
+    if (retry_helps(error))
+        return ST_CLOSED;
     return client_error_is(error, "MOVED") || client_error_is(error, "ASK") ? SCAN_MOVED
                                                                             : ST_DENIED;
 }
@@ -97,10 +95,54 @@ void scan_queue(const struct scan_from *from, size_t argc, const struct slice *a
     if (from->is_asking)
         connection_queue(from->client->connection, 1, (struct slice[]){slice_str("ASKING")});
     connection_queue(from->client->connection, argc, argv);
+    if (from->repeats == NULL)
+        return;
+    buffer_append_varint(&from->repeats->requests, argc);
+    for (size_t i = 0; i < argc; i++)
+        leaf_append_word(&from->repeats->requests, argv[i]);
+}
+
+/* Takes the first of the kept requests, and queues it unless `connection` is NULL. */
+static void take_request(struct slice *requests, struct connection *connection)
+{
+    uint64_t argc;
+    CHECK(take_varint(requests, &argc));
+    MEM_AUTO struct slice *argv = mem_alloc(argc * sizeof(*argv));
+    for (size_t i = 0; i < argc; i++)
+        CHECK(leaf_take_word(requests, &argv[i]));
+    if (connection != NULL)
+        connection_queue(connection, argc, argv);
+}
+
+static int receive_repeating(const struct scan_from *from, struct failure *failure,
+                             struct resp_reply *ret_reply)
+{
+    struct scan_repeats *r = from->repeats;
+    struct slice open = leaf_from(buffer_slice(&r->requests), r->answered_bytes);
+    int st;
+    while (retry_is_loss(st = connection_receive(from->client->connection, failure, ret_reply)) ||
+           (st == 0 && retry_helps(ret_reply))) {
+        if (st == 0) {
+            scan_unexpected(from, "a read", ret_reply, failure);
+            resp_reply_free(ret_reply);
+        }
+        if (retry_reconnect(&r->retry, from->client, false, failure) < 0)
+            return failure->status;
+        for (struct slice rest = open; rest.len > 0;)
+            take_request(&rest, from->client->connection);
+    }
+    take_request(&open, NULL);
+    if (open.len == 0)
+        buffer_clear(&r->requests);
+    r->answered_bytes = r->requests.len - open.len;
+    r->retry.failures = 0;
+    return st;
 }
 
 int scan_next(const struct scan_from *from, struct failure *failure, struct resp_reply *ret_reply)
 {
+    if (from->repeats != NULL)
+        return receive_repeating(from, failure, ret_reply);
     REPLY_AUTO struct resp_reply asked = {0};
     int st = from->is_asking ? connection_receive(from->client->connection, failure, &asked) : 0;
     if (asked.type == RESP_REPLY_ERROR)
@@ -317,7 +359,8 @@ int scan_ask_times(const struct scan_from *from, struct slice key, struct failur
 {
     REPLY_AUTO struct resp_reply reply = {0};
     const struct slice argv[] = {slice_str("PEXPIRETIME"), key};
-    int st = client_call(from->client, ARRAY_SIZE(argv), argv, failure, &reply);
+    scan_queue(from, ARRAY_SIZE(argv), argv);
+    int st = scan_next(from, failure, &reply);
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_INTEGER || status_of(&reply) != ST_DENIED)
@@ -340,7 +383,7 @@ static void ask_portion(struct scan *s, struct slice cursor)
         argv[argc++] = slice_str("VALUES");
         argv[argc++] = slice_str(SCAN_VALUES_BYTES);
     }
-    connection_queue(s->source->connection, argc, argv);
+    scan_queue(s->from, argc, argv);
 }
 
 /* Key, value and expiry time. */
@@ -351,12 +394,21 @@ static bool has_value(const struct resp_reply *item)
            item->items[2].type == RESP_REPLY_INTEGER;
 }
 
+/* SCAN lists such a key, but no client can read it. An abandoned migration leaves them behind. */
+static bool is_foreign(const struct scan_from *from, const struct resp_reply *key)
+{
+    uint16_t owner = from->owners != NULL ? from->owners[slot_of(resp_reply_text(key))] : 0;
+    return owner != 0 && owner != from->owner;
+}
+
 static int take_bare_keys(struct scan *s, const struct resp_reply *portion)
 {
     MEM_AUTO struct resp_reply *items = mem_alloc(portion->count * sizeof(items[0]));
     struct resp_reply keys = {.type = RESP_REPLY_ARRAY, .items = items};
     for (size_t i = 0; i < portion->count; i++)
-        if (!has_value(&portion->items[i]))
+        if (is_foreign(s->from, &portion->items[i]))
+            s->counts->foreign++;
+        else if (!has_value(&portion->items[i]))
             items[keys.count++] = portion->items[i];
     return take_keys(s, &keys);
 }
@@ -408,7 +460,7 @@ static int take_portion(struct scan *s, struct slice cursor, struct resp_reply *
 static int next_portion(struct scan *s, bool first)
 {
     struct resp_reply reply;
-    int st = connection_receive(s->source->connection, s->failure, &reply);
+    int st = scan_next(s->from, s->failure, &reply);
     if (st < 0)
         return st;
     if (first && s->with_values && client_error_is(&reply, "ERR")) { /* an older server */
@@ -489,7 +541,8 @@ int scan_keys(const struct scan_from *from, const struct resp_reply *keys, entry
 {
     struct scan_counts counts = {0};
     struct scan s = scan_make(from, visit, ctx, &counts, failure);
-    return scan_end(&s, take_keys(&s, keys));
+    int st = client_connect(from->client, failure);
+    return scan_end(&s, st < 0 ? st : take_keys(&s, keys));
 }
 
 uint64_t scan_estimate(struct client *source)

@@ -4,7 +4,7 @@
  * comes once for each value. Types of modules are counted and left. */
 #pragma once
 
-#include "client/client.h"
+#include "client/retry.h"
 #include "transfer/part.h"
 
 #define SCAN_TYPES_MAX 16
@@ -12,12 +12,20 @@
 
 struct scan_counts {
     uint64_t keys, strings, collections;
+    uint64_t foreign;  /* left, since another master owns their slots */
     uint64_t vanished; /* expired or deleted while the scan went on */
     struct {
         char type[24];
         uint64_t keys;
     } left[SCAN_TYPES_MAX]; /* by type; the last one takes what has no room */
     size_t left_count;
+};
+
+/* The unanswered requests of a scan that outlasts a failover. They are sent again, at any node. */
+struct scan_repeats { /* all zero at first, but for retry.timeout_ms */
+    struct retry retry;
+    struct buffer requests; /* of each, the number of its words and the words */
+    size_t answered_bytes;
 };
 
 /* Whose keys: how errors call the server, and what they advise. */
@@ -28,6 +36,9 @@ struct scan_from {
     bool only_strings; /* collections are counted and left, too */
     bool is_torc;      /* it may know SCAN ... VALUES, which spares most questions */
     bool is_asking;    /* the node is importing the keys' slots, so ASKING precedes each command */
+    const uint16_t *owners; /* of a cluster's slots; 0: none. NULL: the node serves all its keys */
+    uint16_t owner;         /* the node's number among them */
+    struct scan_repeats *repeats; /* NULL: the first failure ends the scan */
     /* Called with the visitor's context for each key that is counted and left. May be NULL. */
     void (*skipped)(void *ctx, struct slice key, const char *type);
     /* Makes the visitor forget the parts of the unfinished key. Returns false if it can't. A second

@@ -1,12 +1,14 @@
 #include "transfer/follow/applier.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/check.h"
 #include "base/number.h"
 #include "client/keyspaces.h"
+#include "client/now.h"
+#include "client/retry.h"
 #include "client/sink.h"
-#include "transfer/follow/retry.h"
 #include "types/leaf.h"
 
 #define BATCH_WORDS_MAX       32768
@@ -77,29 +79,13 @@ static const struct slice *argv_of(struct applier *a, const struct step *step)
 
 /* --- one attempt. ST_DENIED is a refusal; any other failure may pass --- */
 
-static bool may_pass(const struct resp_reply *error)
-{
-    static const char aborted[] = "EXECABORT Transaction discarded because of:";
-    static const char *const passing[] = {"UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN",     "LOADING",
-                                          "CLOCKSKEW", "DISKFULL",    "SESSIONLIMIT", "MOVED"};
-    struct resp_reply cause = *error;
-    if (client_error_is(error, aborted) && error->len > sizeof(aborted)) {
-        cause.data += sizeof(aborted); /* and the space */
-        cause.len -= sizeof(aborted);
-    }
-    for (size_t i = 0; i < ARRAY_SIZE(passing); i++)
-        if (client_error_is(&cause, passing[i]))
-            return true;
-    return false;
-}
-
 static int check_reply(const struct resp_reply *reply, size_t argc, const struct slice *argv,
                        struct failure *failure)
 {
     struct sink_mark name, key = {0};
     if (reply->type != RESP_REPLY_ERROR)
         return 0;
-    if (may_pass(reply))
+    if (retry_helps(reply) || retry_class_of(reply) == RETRY_LASTING)
         return failure_set(failure, ST_CLOSED, "Torc answers: %s", (const char *)reply->data);
     sink_mark_key(&name, argv[0]);
     if (argc > 1)
@@ -188,7 +174,7 @@ static int attempt_transaction(struct applier *a, struct request *r, struct fail
     }
     if (st == 0)
         st = connection_receive(a->client->connection, failure, &r->reply);
-    r->is_uncertain |= st < 0 || client_error_is(&r->reply, "UNCERTAIN");
+    r->is_uncertain |= st < 0 || retry_class_of(&r->reply) == RETRY_UNCERTAIN;
     if (st < 0 || client_error_is(&r->reply, "REPLYGONE"))
         return st;
     return queued < 0 ? queued : check_step(a, &r->reply, r->steps, failure);
@@ -202,7 +188,7 @@ static int attempt_command(struct applier *a, struct request *r, struct failure 
             failure, ST_DENIED,
             "a flush or SWAPDB got no reply, and could still take effect after later writes.");
     int st = client_call(a->client, r->argc, r->argv, failure, &r->reply);
-    r->is_uncertain |= st < 0 || client_error_is(&r->reply, "UNCERTAIN");
+    r->is_uncertain |= st < 0 || retry_class_of(&r->reply) == RETRY_UNCERTAIN;
     if (st < 0 || client_error_is(&r->reply, "ERR Library not found")) /* a repeated DELETE */
         return st;
     return check_reply(&r->reply, r->argc, r->argv, failure);

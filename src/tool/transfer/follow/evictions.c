@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "client/fields.h"
 #include "client/keyspaces.h"
-#include "transfer/follow/retry.h"
+#include "client/retry.h"
 
 static bool is_among(struct slice word, const char *const *names)
 {

@@ -1,9 +1,11 @@
 #include "transfer/follow/held.h"
 
+#include <stdio.h>
+
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/mem.h"
-#include "transfer/follow/retry.h"
+#include "client/retry.h"
 #include "transfer/scan.h"
 
 #define URGENT_TTL_MS_MAX    600000

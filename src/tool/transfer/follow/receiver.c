@@ -2,12 +2,15 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/check.h"
 #include "base/number.h"
-#include "transfer/follow/retry.h"
+#include "client/interrupt.h"
+#include "client/now.h"
+#include "client/retry.h"
 #include "transfer/follow/thread.h"
 #include "transfer/redis_source.h"
 
@@ -51,8 +54,9 @@ static int take(struct receiver *r, struct psync *p, struct slice bytes)
 {
     struct slice snapshot, stream;
     int st = psync_take(p, bytes, &snapshot, &stream);
-    if (st == ST_DENIED && (strstr(p->line, "-LOADING") || strstr(p->line, "-NOMASTERLINK") ||
-                            strstr(p->line, "-BUSY")))
+    if (st == ST_DENIED &&
+        retry_helps(&(struct resp_reply){
+            .type = RESP_REPLY_ERROR, .data = (uint8_t *)p->line + 1, .len = strlen(p->line + 1)}))
         return failure_set(&r->failure, ST_CLOSED, "the source is not ready: %s", p->line + 1);
     if (st == ST_DENIED)
         return failure_set(&r->failure, st, "%s", p->line + 1);

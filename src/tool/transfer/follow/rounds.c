@@ -1,10 +1,13 @@
 #include "transfer/follow/rounds.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/fields.h"
+#include "client/interrupt.h"
+#include "client/now.h"
 #include "ring/slot.h"
 #include "transfer/compare.h"
 

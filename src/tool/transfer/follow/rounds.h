@@ -5,11 +5,11 @@
  * nothing, since a comparison costs as much and is not exact. The first pass is the initial copy.
  *
  * Keys are read at different times, and expire by Torc's clock. So Torc equals the source only
- * after rounds_finish(). Failures of the source are retried (retry.h). */
+ * after rounds_finish(). Failures of the source are retried (client/retry.h). */
 #pragma once
 
+#include "client/retry.h"
 #include "transfer/follow/copier.h"
-#include "transfer/follow/retry.h"
 
 struct rounds { /* all zero at first, but for the copier's mirror and callback */
     struct copier copier;
