@@ -33,6 +33,7 @@ int secure_create(const struct secure *secure, const char *host, struct failure 
         if (st < 0)
             return st;
     }
+    host = secure->name != NULL ? secure->name : host;
     *ret_tls = tls_create_client(context, secure->insecure ? NULL : host);
     tls_context_unref(context);
     return 0;

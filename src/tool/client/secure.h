@@ -11,6 +11,7 @@ struct secure {
     bool on;
     bool insecure; /* don't verify the server's certificate */
     const char *ca_file, *cert_file, *key_file;
+    const char *name;            /* that the certificate must have, in place of the server's host */
     struct tls_context *context; /* from secure_load(); NULL: each connection reads the files */
 };
 

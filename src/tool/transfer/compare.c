@@ -74,7 +74,8 @@ struct comparison {
     const char *database;
     char key_title[CLIENT_KEYSPACE_BYTES_MAX + 16]; /* names it */
     enum scan_times times; /* Redis 6 lacks them, and also the counters of streams */
-    uint64_t keys, different, held, excused;
+    uint64_t keys, different, held, excused, evicted;
+    bool scans_target; /* the keys are those that Torc has listed */
     struct progress progress;
 };
 
@@ -247,15 +248,21 @@ static int excuse_pending(const struct scan_from *from, const struct page *sourc
     return st;
 }
 
-static void judge(struct comparison *c, struct slice key, const struct digest *source,
+static void judge(struct comparison *c, size_t node, struct slice key, const struct digest *source,
                   const struct digest *target)
 {
     struct sink_mark mark;
     const char *why = difference(c, source, target);
+    bool is_extra = why != NULL && !source->exists && !source->is_unreadable;
+    if (is_extra && !c->scans_target) /* it is judged once, when Torc lists it */
+        return;
     c->keys++;
     c->held += held_is(target->expires_at_ms) + target->held_fields;
     if (c->args == NULL) {
         c->different += why != NULL && !is_gone(source);
+    } else if (is_extra && c->source->evictions[node] > 0) {
+        c->source->evictions[node]--;
+        c->evicted++;
     } else if (why != NULL) {
         tell(c, c->key_title, key, why);
     } else if (source->left_out > 0 && c->excused++ < SHOWN_MAX) {
@@ -286,8 +293,12 @@ static int compare_at(void *ctx, struct masters_batch *batch, struct failure *fa
         st = scan_keys(&c->target, keys, on_entry, &target, failure);
     if (st == 0)
         st = excuse_pending(&batch->from, &source, &target, failure);
+    if (st == 0 && c->scans_target)
+        c->source->evictions[batch->node] +=
+            redis_source_count_evictions(c->source->nodes[batch->node]);
     for (size_t i = 0; st == 0 && i < keys->count; i++)
-        judge(c, resp_reply_text(&keys->items[i]), &source.digests[i], &target.digests[i]);
+        judge(c, batch->node, resp_reply_text(&keys->items[i]), &source.digests[i],
+              &target.digests[i]);
     progress_update(&c->progress, c->keys, 0, c->keys);
     return st;
 }
@@ -355,8 +366,14 @@ static int compare_database(struct comparison *c, const char *name, struct failu
     c->database = name;
     snprintf(c->key_title, sizeof(c->key_title), "database %s: key", name);
     int st = c->args->all ? keyspaces_use(c->target.client, name, false, failure, &created) : 0;
+    if (st == ST_DENIED && strstr(failure->text, ": ERR ") != NULL) {
+        tell(c, "database", slice_str(name), "is missing in Torc");
+        return 0;
+    }
+    c->scans_target = false;
     if (st == 0)
         st = compare_nodes(c, failure);
+    c->scans_target = true;
     return st < 0 ? st : scan_names(&c->target, c->args->match, compare_extra_keys, c, failure);
 }
 
@@ -376,7 +393,39 @@ static int list_databases(struct masters *source, struct keyspaces *list, struct
     return st;
 }
 
-/* The source's databases, and those of 0 to 15 that hold keys in Torc. */
+static bool has_name(const struct keyspaces *list, const char *name)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (strcmp(list->rows[i].name, name) == 0)
+            return true;
+    return false;
+}
+
+/* Adds the databases above 15 that hold keys in Torc, if the source has such a number. */
+static int add_high_databases(struct comparison *c, const struct keyspaces *own,
+                              struct keyspaces *list, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply details = {0};
+    size_t node = c->source->map.owner[0];
+    int st = client_call_words(c->target.client, failure, &details, 3,
+                               (const char *[]){"KEYSPACE", "LIST", "DETAILS"});
+    for (size_t i = 0; st == 0 && i < details.count; i++) {
+        const char *name = fields_text(&details.items[i], "name");
+        int number = (int)fields_int(&details.items[i], "db", -1);
+        if (number < KEYSPACES_NUMBERED || !has_name(own, name) || has_name(list, name))
+            continue;
+        st = masters_use(c->source, node, NULL, failure);
+        if (st == 0)
+            st = redis_source_select(c->source->nodes[node], number, failure);
+        if (st == 0)
+            keyspaces_add(list, c->source->nodes[node]->database, 0);
+        else if (st == ST_NOTFOUND || st == ST_DENIED) /* no import could have read it */
+            st = 0;
+    }
+    return st;
+}
+
+/* The source's databases, and those that hold keys in Torc. */
 static int compare_all(struct comparison *c, struct keyspaces *list, struct failure *failure)
 {
     struct keyspaces own = {0};
@@ -386,6 +435,8 @@ static int compare_all(struct comparison *c, struct keyspaces *list, struct fail
     for (size_t i = 0; i < own.count; i++)
         if (keyspaces_is_numbered(own.rows[i].name))
             keyspaces_add(list, own.rows[i].name, 0);
+    if (st == 0)
+        st = add_high_databases(c, &own, list, failure);
     keyspaces_free(&own);
     for (size_t i = 0; st == 0 && i < list->count; i++)
         st = compare_database(c, list->rows[i].name, failure);
@@ -435,10 +486,18 @@ static void print_summary(const struct comparison *c)
                 "torc: %" PRIu64 " %s held by --follow. If that no longer runs, use "
                 "--release-ttls.\n",
                 COUNTED(c->held, "TTL is", "TTLs are"));
+    if (c->evicted > 0)
+        fprintf(stderr,
+                "torc: %" PRIu64 " %s only in Torc, and accepted: the source has evicted at least "
+                "as many meanwhile.\n",
+                COUNTED(c->evicted, "key is", "keys are"));
+    char evicted[40] = "";
+    if (c->evicted > 0)
+        snprintf(evicted, sizeof(evicted), ",\"evicted\":%" PRIu64, c->evicted);
     if (c->args->output == OUTPUT_JSON)
         printf("{\"equal\":%s,\"compared\":%" PRIu64 ",\"different\":%" PRIu64 ",\"held\":%" PRIu64
-               "}\n",
-               c->different == 0 ? "true" : "false", c->keys, c->different, c->held);
+               "%s}\n",
+               c->different == 0 ? "true" : "false", c->keys, c->different, c->held, evicted);
     else
         printf("%s: compared %" PRIu64 " %s, %" PRIu64 " %s%s\n",
                c->different == 0 ? "equal" : "different", COUNTED(c->keys, "key", "keys"),
@@ -460,6 +519,8 @@ int compare_run(const struct args *args, struct masters *source, struct client *
     if (st == 0)
         st = masters_refresh(source, failure);
     memset(source->is_stale, false, sizeof(source->is_stale));
+    if (st == 0)
+        masters_count_evictions(source);
     progress_start(&c.progress, 0);
     if (st == 0)
         st = (args->all ? compare_all : compare_one)(&c, &databases, failure);

@@ -6,7 +6,10 @@
  * Types, values and expiry times count, held ones (follow/held.h) as their true time. What Redis
  * does not replicate exactly is ignored: a HyperLogLog's encoding, a group's entries-read,
  * consumers without pending entries, and the times and counts of deliveries. Torc may lack the
- * pending entries that an import leaves out. */
+ * pending entries that an import leaves out.
+ *
+ * Reads make a full cache evict. So for each key that a master has evicted meanwhile, Torc may have
+ * one key of its slots too many. The count starts at the first masters_count_evictions(). */
 #pragma once
 
 #include "client/args.h"

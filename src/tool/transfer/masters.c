@@ -220,6 +220,14 @@ bool masters_has_stale(const struct masters *m)
     return memchr(m->is_stale, true, sizeof(m->is_stale)) != NULL;
 }
 
+void masters_count_evictions(struct masters *m)
+{
+    struct failure ignored; /* the next read reports a master that is down */
+    for (size_t i = 0; i < m->count; i++)
+        if (m->map.serves[i] && masters_use(m, i, NULL, &ignored) == 0)
+            m->evictions[i] += redis_source_count_evictions(m->nodes[i]);
+}
+
 /* --- keys --- */
 
 bool masters_take_cursor(const struct resp_reply *page, struct masters_cursor *ret_cursor)

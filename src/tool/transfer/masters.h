@@ -23,6 +23,7 @@ struct masters {
     bool has_unserved; /* the last node that was asked lacks a master for some slots */
     /* A scan may have missed keys of the slot. Set when its nodes change; the caller resets it. */
     bool is_stale[REDIS_SOURCE_SLOTS];
+    uint64_t evictions[REDIS_SOURCE_NODES_MAX]; /* see masters_count_evictions() */
 };
 
 struct masters *masters_create(const struct redis_source *seed, bool is_cluster);
@@ -31,6 +32,8 @@ void masters_free(struct masters *m); /* NULL is allowed */
 /* Reads the map. It fails, and changes no slot, if one is not served. */
 int masters_refresh(struct masters *m, struct failure *failure);
 bool masters_has_stale(const struct masters *m);
+/* Adds to `evictions` the keys that each master has evicted since it was last asked. */
+void masters_count_evictions(struct masters *m);
 
 /* Connects to a node, and selects a database unless that is NULL. */
 int masters_use(struct masters *m, size_t node, const char *database, struct failure *failure);

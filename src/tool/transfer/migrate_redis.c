@@ -184,6 +184,8 @@ static int copy_database(struct migration *m, const char *name, struct failure *
             return st;
         struct scan_from from = redis_source_scan(m->source);
         from.skipped = on_skipped;
+        from.owners = m->source->is_cluster ? m->source->owners : NULL;
+        from.owner = (uint16_t)(i + 1);
         m->estimate += m->args->match ? 0 : scan_estimate(&m->source->client);
         st = scan_run(&from, m->args->match, on_item, m, &m->counts, failure);
         if (st == 0)
@@ -257,6 +259,16 @@ static int copy(struct migration *m, const struct address_url *url, struct clien
         return failure_set(failure, ST_INVALID,
                            "the cluster of Redis moved slots during the copy, so keys may be "
                            "missing: copy again when that is done.");
+    if (st == 0 && m->counts.foreign > 0 && m->source->hides_migrations)
+        return failure_set(
+            failure, ST_INVALID,
+            "a master has keys of another master's slots, so keys may be missing. "
+            "Allow the source's user CLUSTER NODES, which shows whether they migrate.");
+    if (st == 0 && m->counts.foreign > 0)
+        fprintf(stderr,
+                "torc: left out, because their master does not own their slot, and no client can "
+                "read them: %" PRIu64 " %s\n",
+                COUNTED(m->counts.foreign, "key", "keys"));
     return st;
 }
 

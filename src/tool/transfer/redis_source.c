@@ -30,12 +30,18 @@ static const char *advice(const struct resp_reply *error)
     return "";
 }
 
+bool redis_source_is_pong(const struct resp_reply *reply)
+{
+    return reply->type == RESP_REPLY_STATUS || client_error_is(reply, "MISCONF");
+}
+
 /* Sends a command, and treats an error reply as a failure. The caller frees *ret_reply. */
 static int ask(struct redis_source *s, const char *what, size_t argc, const char *const *words,
                struct failure *failure, struct resp_reply *ret_reply)
 {
     int st = client_call_words(&s->client, failure, ret_reply, argc, words);
-    if (st < 0 || ret_reply->type != RESP_REPLY_ERROR)
+    if (st < 0 || ret_reply->type != RESP_REPLY_ERROR ||
+        (strcmp(words[0], "PING") == 0 && redis_source_is_pong(ret_reply)))
         return st;
     st = failure_set(failure, ST_DENIED, "%s %s: %.*s%s", s->name, what, (int)ret_reply->len,
                      (const char *)ret_reply->data, advice(ret_reply));
@@ -53,6 +59,18 @@ static int tell(struct redis_source *s, const char *what, size_t argc, const cha
     return st;
 }
 
+/* A provider's masters may share a certificate for the name that the user gives. */
+static int connect_verified(struct redis_source *s, struct failure *failure)
+{
+    int st = client_connect(&s->client, failure);
+    if (st != ST_PROTOCOL || !s->url.tls || strcmp(s->client.address.host, s->given_host) == 0)
+        return st;
+    s->client.secure.name = s->given_host;
+    st = client_connect(&s->client, failure);
+    s->client.secure.name = NULL;
+    return st;
+}
+
 static int connect_to(struct redis_source *s, const struct address *address,
                       struct failure *failure)
 {
@@ -63,7 +81,7 @@ static int connect_to(struct redis_source *s, const struct address *address,
     BUFFER_AUTO struct buffer text = {0};
     address_append(&text, address);
     snprintf(s->name, sizeof(s->name), "the Redis at %.*s", (int)text.len, (char *)text.data);
-    int st = client_connect(&s->client, failure);
+    int st = connect_verified(s, failure);
     if (st == ST_CLOSED)
         return failure_set(failure, st,
                            "%s refuses connections. Is it running, and is %d its port?", s->name,
@@ -80,13 +98,13 @@ static int connect_to(struct redis_source *s, const struct address *address,
 
 /* ---- Redis Cluster ---- */
 
-static bool is_known(const struct redis_source *s, const struct address *node)
+/* node_count: it is new. */
+static size_t index_of(const struct redis_source *s, const struct address *node)
 {
-    for (size_t i = 0; i < s->node_count; i++) {
-        if (s->nodes[i].port == node->port && strcmp(s->nodes[i].host, node->host) == 0)
-            return true;
-    }
-    return false;
+    size_t i = 0;
+    while (i < s->node_count && !address_equal(&s->nodes[i], node))
+        i++;
+    return i;
 }
 
 /* `range`: [first slot, last slot, [host, port, id ...], replicas ...]. `own`: the id of the
@@ -100,10 +118,11 @@ static bool add_master(struct redis_source *s, const struct resp_reply *range, s
         return false;
     const struct resp_reply *host = &range->items[2].items[0];
     int64_t port = range->items[2].items[1].integer;
-    int64_t slots = range->items[1].integer - range->items[0].integer + 1;
-    if (port < 1 || port > 65535 || slots < 1 || slots > s->slots_missing)
+    int64_t first = range->items[0].integer, last = range->items[1].integer;
+    if (port < 1 || port > 65535 || first < 0 || last < first || last >= REDIS_SOURCE_SLOTS ||
+        last - first >= s->slots_missing)
         return false;
-    s->slots_missing -= (unsigned)slots;
+    s->slots_missing -= (unsigned)(last - first + 1);
     struct address node = {.port = (uint16_t)port};
     bool named = host->data != NULL && host->len > 0 && host->data[0] != '?';
     snprintf(node.host, sizeof(node.host), "%s",
@@ -111,11 +130,13 @@ static bool add_master(struct redis_source *s, const struct resp_reply *range, s
     if (own.data != NULL && own.len > 0 && range->items[2].count > 2 &&
         slice_equal(resp_reply_text(&range->items[2].items[2]), own))
         node = s->url.address;
-    if (is_known(s, &node))
-        return true;
-    if (s->node_count == REDIS_SOURCE_NODES_MAX)
+    size_t index = index_of(s, &node);
+    if (index == REDIS_SOURCE_NODES_MAX)
         return false;
-    s->nodes[s->node_count++] = node;
+    s->node_count += index == s->node_count;
+    s->nodes[index] = node;
+    for (int64_t slot = first; slot <= last; slot++)
+        s->owners[slot] = (uint16_t)(index + 1);
     return true;
 }
 
@@ -176,6 +197,7 @@ int redis_source_check_slots(struct redis_source *s, struct failure *failure)
         st = ask_slots(s, failure, &slots);
     s->slots_moved |=
         st == 0 && (has_line(&nodes, "->-") || redis_source_layout(&slots) != s->layout);
+    s->hides_migrations |= nodes.type == RESP_REPLY_ERROR;
     resp_reply_free(&nodes);
     resp_reply_free(&slots);
     return st;
@@ -224,6 +246,7 @@ int redis_source_open(const struct address_url *url, const struct args *args, ui
 {
     struct redis_source *s = mem_zalloc(sizeof(*s));
     s->url = *url;
+    memcpy(s->given_host, url->address.host, sizeof(s->given_host));
     if (url->password[0] == '\0')
         memcpy(s->url.password, args->source_password, sizeof(s->url.password));
     s->client = (struct client){.protocol = 2, .timeout_ms = timeout_ms, .secure = args->secure};
@@ -246,6 +269,9 @@ struct redis_source *redis_source_at(const struct redis_source *source, const st
     s->client = source->client;
     s->client.connection = NULL;
     s->has_stale_counts = source->has_stale_counts;
+    memcpy(s->given_host, source->given_host, sizeof(s->given_host));
+    if (address_equal(node, &source->client.address))
+        s->evictions = source->evictions;
     s->nodes[s->node_count++] = s->url.address = *node;
     return s;
 }
@@ -278,8 +304,7 @@ int redis_source_use(struct redis_source *s, size_t i, const char *database,
     return st;
 }
 
-/* Returns ST_NOTFOUND if the server has no such database, and ST_DENIED if it does not say. */
-static int try_select(struct redis_source *s, int number, struct failure *failure)
+int redis_source_select(struct redis_source *s, int number, struct failure *failure)
 {
     REPLY_AUTO struct resp_reply reply = {0};
     char name[16];
@@ -319,13 +344,13 @@ static int probe_database(struct redis_source *s, bool needs_count, struct failu
  * those that the user may select are enough. */
 static int probe_databases(struct redis_source *s, bool has_info, struct failure *failure)
 {
-    int st = try_select(s, INT32_MAX, failure);
+    int st = redis_source_select(s, INT32_MAX, failure);
     if (st < 0 && st != ST_NOTFOUND && st != ST_DENIED)
         return st;
     bool has_one = st == 0; /* it ignores SELECT, as Kvrocks does */
     st = 0;
     for (int number = 0; st == 0 && number < KEYSPACES_MAX; number++) {
-        st = has_one && number > 0 ? ST_NOTFOUND : try_select(s, number, failure);
+        st = has_one && number > 0 ? ST_NOTFOUND : redis_source_select(s, number, failure);
         if (st == ST_NOTFOUND && number > 0)
             return 0;
         if (st == 0)
@@ -358,6 +383,19 @@ int redis_source_list(struct redis_source *s, bool count, struct failure *failur
         keyspaces_free(&list);
     }
     return st;
+}
+
+uint64_t redis_source_count_evictions(struct redis_source *s)
+{
+    static const char field[] = "\nevicted_keys:";
+    REPLY_AUTO struct resp_reply info = {0};
+    struct failure ignored; /* the next read reports a source that is down */
+    uint64_t before = s->evictions;
+    if (s->client.connection != NULL)
+        client_call_words(&s->client, &ignored, &info, 2, (const char *[]){"INFO", "stats"});
+    const char *at = info.data != NULL ? strstr((const char *)info.data, field) : NULL;
+    s->evictions = at != NULL ? 1 + strtoull(at + strlen(field), NULL, 10) : 0;
+    return before > 0 && s->evictions > before ? s->evictions - before : 0;
 }
 
 struct scan_from redis_source_scan(struct redis_source *s)

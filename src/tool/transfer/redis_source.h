@@ -25,7 +25,12 @@ struct redis_source {
     unsigned slots_missing;     /* slots that no master owns */
     uint64_t layout;            /* a checksum of the slots and their masters, at the start */
     bool slots_moved;           /* set by redis_source_check_slots() */
+    bool hides_migrations;      /* likewise */
     struct keyspaces databases; /* set by redis_source_list() */
+
+    char given_host[ADDRESS_HOST_BYTES_MAX + 1]; /* in the user's address */
+    uint16_t owners[REDIS_SOURCE_SLOTS]; /* at the start: 1 + an index of `nodes`; 0: none */
+    uint64_t evictions; /* 1 + the count at the last redis_source_count_evictions(); 0: unknown */
 };
 
 /* Discovers the nodes, and connects to the first. *ret_source is NULL on failure. */
@@ -38,6 +43,13 @@ void redis_source_close(struct redis_source *source); /* NULL is allowed */
 /* Connects to node i and uses a database there. */
 int redis_source_use(struct redis_source *source, size_t i, const char *database,
                      struct failure *failure);
+/* Selects a database at the current node. Returns ST_NOTFOUND if the server has no such database,
+ * and ST_DENIED if it does not say. */
+int redis_source_select(struct redis_source *source, int number, struct failure *failure);
+/* How many keys the current node has evicted since the last call. 0 if that is unknown. */
+uint64_t redis_source_count_evictions(struct redis_source *source);
+/* Whether it answers a PING. After a failed save that is MISCONF, and reads are still served. */
+bool redis_source_is_pong(const struct resp_reply *reply);
 /* To be called when a node has been read. A key that moves to a node that was read earlier is
  * missed without any error, so this notes whether slots have moved or are moving. */
 int redis_source_check_slots(struct redis_source *source, struct failure *failure);

@@ -36,9 +36,10 @@ struct pages {
     bool with_tree;
     int64_t order, tree; /* from the previous page; -1: none */
 
-    /* Hashes only, if the user may not run HPEXPIRETIME: */
+    /* Hashes only. The first two are for a user who may not run HPEXPIRETIME: */
     bool persistent;  /* the page was requested PERSISTENT, so its fields have no TTLs */
     bool needs_times; /* the server has refused that */
+    struct resp_reply *first_times; /* of the first page, if they were read ahead; not owned */
 
     struct stream_id top; /* streams only: of the last row */
 
@@ -112,27 +113,57 @@ static int learn_field_ttls(struct scan_collections *s)
     return st;
 }
 
+static void ask_expiries(struct scan_collections *s, struct slice key,
+                         const struct resp_reply *pairs)
+{
+    size_t count = pairs->count / 2;
+    char number[NUMBER_TEXT_MAX];
+    MEM_AUTO struct slice *argv = mem_alloc((4 + count) * sizeof(*argv));
+    argv[0] = slice_str("HPEXPIRETIME");
+    argv[1] = key;
+    argv[2] = slice_str("FIELDS");
+    argv[3] = slice_make(number, number_format_u64(number, count));
+    for (size_t i = 0; i < count; i++)
+        argv[4 + i] = resp_reply_text(&pairs->items[2 * i]);
+    scan_queue(s->from, 4 + count, argv);
+}
+
+/* Reads the expiries for the first pages of a window's hashes in one pipeline. */
+static int read_first_expiries(struct scan_collections *s, struct pages *pages,
+                               const struct resp_reply *replies, size_t count,
+                               struct resp_reply *times)
+{
+    int st = 0;
+    for (size_t i = 0; s->field_ttls == FIELD_TTLS_SOME && i < count; i++) {
+        if (pages[i].kind != PART_HASH || replies[i].count < 2 || replies[i].items[1].count < 2)
+            continue;
+        ask_expiries(s, pages[i].key, &replies[i].items[1]);
+        pages[i].first_times = &times[i];
+    }
+    for (size_t i = 0; st == 0 && i < count; i++)
+        st = pages[i].first_times != NULL ? receive(s, &times[i]) : 0;
+    return st;
+}
+
 /* Gets the expiry of each field of a page. *times stays empty if there are no field TTLs. If it is
  * NOPERM, the page must be requested again. */
-static int read_expiries(struct scan_collections *s, const struct pages *p,
+static int read_expiries(struct scan_collections *s, struct pages *p,
                          const struct resp_reply *pairs, struct resp_reply *times)
 {
     int st = s->field_ttls == FIELD_TTLS_UNKNOWN ? learn_field_ttls(s) : 0;
     if (st < 0 || s->field_ttls == FIELD_TTLS_NONE || p->persistent)
         return st;
-    size_t count = pairs->count / 2;
-    char number[NUMBER_TEXT_MAX];
-    MEM_AUTO struct slice *argv = mem_alloc((4 + count) * sizeof(*argv));
-    argv[0] = slice_str("HPEXPIRETIME");
-    argv[1] = p->key;
-    argv[2] = slice_str("FIELDS");
-    argv[3] = slice_make(number, number_format_u64(number, count));
-    for (size_t i = 0; i < count; i++)
-        argv[4 + i] = resp_reply_text(&pairs->items[2 * i]);
-    st = call(s, 4 + count, argv, times);
+    if (p->first_times != NULL) {
+        *times = *p->first_times;
+        *p->first_times = (struct resp_reply){0};
+        p->first_times = NULL;
+    } else {
+        ask_expiries(s, p->key, pairs);
+        st = receive(s, times);
+    }
     if (st < 0)
         return st;
-    if (is_gone(times) || times->count == count)
+    if (is_gone(times) || times->count == pairs->count / 2)
         s->field_ttls = FIELD_TTLS_SOME;
     else if (client_error_is(times, "NOPERM") && !p->needs_times)
         s->field_ttls = FIELD_TTLS_DENIED;
@@ -504,7 +535,7 @@ int scan_collections_read(struct scan_collections *s, struct scan_key *keys, siz
     for (size_t at = 0; st == 0 && at < count; at += WINDOW_KEYS) {
         size_t window = count - at < WINDOW_KEYS ? count - at : WINDOW_KEYS;
         struct pages pages[WINDOW_KEYS];
-        struct resp_reply replies[WINDOW_KEYS] = {0};
+        struct resp_reply replies[WINDOW_KEYS] = {0}, times[WINDOW_KEYS] = {0};
         for (size_t i = 0; i < window; i++) {
             pages[i] = pages_make(keys[at + i].entry.key, part_kind_of(keys[at + i].type));
             if (s->rereads > 0 && pages[i].kind != PART_LIST)
@@ -513,10 +544,13 @@ int scan_collections_read(struct scan_collections *s, struct scan_key *keys, siz
         }
         for (size_t i = 0; st == 0 && i < window; i++)
             st = receive(s, &replies[i]);
+        if (st == 0)
+            st = read_first_expiries(s, pages, replies, window, times);
         for (size_t i = 0; i < window; i++) {
             if (st == 0)
                 st = read_key(s, &keys[at + i], &pages[i], &replies[i]);
             resp_reply_free(&replies[i]);
+            resp_reply_free(&times[i]);
         }
     }
     return st;

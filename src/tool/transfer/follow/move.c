@@ -213,6 +213,8 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
         st = redis_source_open(&m->url, args, args->timeout_ms, failure, &m->source);
     if (st < 0)
         return st;
+    if (!args->follow) /* the comparison counts from here */
+        redis_source_count_evictions(m->source);
     m->mirror.only_database = m->url.keyspace;
     char database[16];
     snprintf(database, sizeof(database), "%d", m->url.keyspace);

@@ -50,6 +50,8 @@ int move_keys_copy(struct move *m, struct failure *failure)
         st = move_pause_until(move_is_following ? began_ms + BATCH_EVERY_MS : 0, failure);
     }
     move_is_following = false;
+    if (st == 0 && m->args->verify) /* the last copies may cause evictions that they miss */
+        masters_count_evictions(m->masters);
     return st < 0 ? st : rounds_finish(r, QUIET_MS, failure);
 }
 

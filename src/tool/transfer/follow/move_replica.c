@@ -265,6 +265,8 @@ static int finish(struct move *m, struct failure *failure)
     uint64_t began_ms = now_ms();
     int st = catch_up(m, failure);
     uint64_t changes = m->mirror.writes - m->mirror.deletes;
+    if (st == 0 && m->args->verify) /* the comparison counts from here */
+        redis_source_count_evictions(m->source);
     if (st == 0)
         st = move_pause_until(began_ms + QUIET_MS, failure);
     if (st == 0)

@@ -91,7 +91,8 @@ static struct history history_of(const char *info)
 /* Redis 6 takes one section at a time. The databases come last, so they reflect a counted swap. */
 static int ask_info(struct redis_source *node, struct buffer *text, struct failure *failure)
 {
-    static const char *const sections[] = {"server", "replication", "commandstats", "keyspace"};
+    static const char *const sections[] = {"server", "replication", "stats", "commandstats",
+                                           "keyspace"};
     const struct scan_from from = redis_source_scan(node);
     int st = 0;
     for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
@@ -113,9 +114,13 @@ static bool continues(const struct tracker *t, size_t node, const struct history
 {
     const struct masters_map *map = &t->masters->map, *old = &t->trusted;
     const struct id former = id_of(info, "\nmaster_replid2:");
+    /* Since Redis 7 a master also takes its former id from its RDB file, which may be old. Unlike a
+     * promoted replica, that process has never received data from a master. */
+    bool was_replica = strstr(info, "\ntotal_net_repl_input_bytes:0\r") == NULL;
     for (size_t i = 0; i < t->masters->count; i++)
         if (is_same(&t->histories[i].replication, &now->replication) ||
-            is_same(&t->histories[i].replication, &former))
+            (is_same(&t->histories[i].replication, &former) &&
+             (was_replica || is_same(&t->histories[i].run, &now->run))))
             return true;
     /* A master takes a new id for its first replica, and some time after its last one has left. */
     if (is_same(&t->histories[node].run, &now->run) && former.text[0] == '\0' &&
@@ -229,7 +234,7 @@ static int receive(struct tracker *t, struct link *link, bool waits, struct fail
                                                                    &reply);
     if (st < 0)
         return st;
-    if (reply.type == RESP_REPLY_STATUS && link->pings > 0) {
+    if (link->pings > 0 && redis_source_is_pong(&reply)) {
         link->pings--;
     } else if (reply.type != RESP_REPLY_PUSH) {
         return scan_unexpected(&from, "PING", &reply, failure);
