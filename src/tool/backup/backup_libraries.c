@@ -4,6 +4,7 @@
 #include "backup/backup_libraries.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <strings.h>
 
 #include "base/mem.h"
@@ -11,6 +12,8 @@
 #include "client/quote.h"
 #include "client/retry.h"
 #include "types/dump_libraries.h"
+
+#define PLACEHOLDER "torc_removed_" /* starts the name of a placeholder's only function */
 
 /* Returns the index in `list`, a reply to FUNCTION LIST, of the library that has the function which
  * `refusal` names. Returns list->count if there is none. */
@@ -39,9 +42,9 @@ static int send_dump(struct client *client, struct slice dump, const struct resp
         if (!removed[i])
             continue;
         buffer_clear(&code);
-        buffer_printf(&code,
-                      "#!lua name=%s\nredis.register_function('torc_removed_%zu', function() end)",
-                      fields_text(&list->items[i], "library_name"), i);
+        buffer_printf(
+            &code, "#!lua name=%s\nredis.register_function('" PLACEHOLDER "%zu', function() end)",
+            fields_text(&list->items[i], "library_name"), i);
         dump_libraries_append(&payload, buffer_slice(&code));
     }
     if (payload.len > 0 && dump_libraries_open(dump, dump.len, &in)) {
@@ -56,16 +59,27 @@ static int send_dump(struct client *client, struct slice dump, const struct resp
     return retry_call(client, ARRAY_SIZE(argv), argv, failure, reply);
 }
 
-static int remove_placeholder(struct client *client, const char *name, struct failure *failure)
+/* Also removes those that an interrupted restore has left. */
+static int remove_placeholders(struct client *client, struct failure *failure)
 {
-    REPLY_AUTO struct resp_reply reply = {0};
-    quote_fprintf(stderr, "torc: library %s is removed, as the backup has a function of it.\n",
-                  name);
-    int st =
-        client_call_words(client, failure, &reply, 3, (const char *[]){"FUNCTION", "DELETE", name});
-    if (st == 0 && reply.type == RESP_REPLY_ERROR)
-        quote_fprintf(stderr, "torc: its name is still listed. FUNCTION DELETE: %s\n",
-                      (const char *)reply.data);
+    REPLY_AUTO struct resp_reply list = {0};
+    int st = retry_call_words(client, failure, &list, 2, (const char *[]){"FUNCTION", "LIST"});
+    for (size_t i = 0; i < list.count && st == 0; i++) {
+        REPLY_AUTO struct resp_reply reply = {0};
+        const struct resp_reply *library = &list.items[i];
+        const char *name = fields_text(library, "library_name");
+        if (fields_count(library, "functions") != 1 ||
+            strncmp(fields_text(fields_item(library, "functions", 0), "name"), PLACEHOLDER,
+                    strlen(PLACEHOLDER)) != 0)
+            continue;
+        quote_fprintf(stderr, "torc: library %s is removed, as the backup has a function of it.\n",
+                      name);
+        st = retry_call_words(client, failure, &reply, 3,
+                              (const char *[]){"FUNCTION", "DELETE", name});
+        if (st == 0 && reply.type == RESP_REPLY_ERROR)
+            quote_fprintf(stderr, "torc: its name may still be listed. FUNCTION DELETE: %s\n",
+                          (const char *)reply.data);
+    }
     return st;
 }
 
@@ -89,8 +103,5 @@ int backup_libraries_put(struct client *client, struct slice dump, bool replaces
                            "no key was restored, as the backup's function libraries were refused: "
                            "%.*s%s. With -n only keys are restored.",
                            (int)reply.len, (const char *)reply.data, client_advice(&reply));
-    for (size_t i = 0; i < list.count && st == 0; i++)
-        if (removed[i])
-            st = remove_placeholder(client, fields_text(&list.items[i], "library_name"), failure);
-    return st;
+    return st == 0 && list.count > 0 ? remove_placeholders(client, failure) : st;
 }

@@ -15,6 +15,7 @@
 #include "base/utc.h"
 #include "client/fields.h"
 #include "client/keyspaces.h"
+#include "client/retry.h"
 
 #define UNCHANGED   "nothing was deleted or restored: "
 #define WORDS_MAX   6
@@ -67,7 +68,8 @@ static int check_rights(struct client *client, const struct backup_replace *r,
         {"PEXPIREAT any-key 1", in_parts},
         {"APPEND any-key value", in_parts && r->has_cache},
         {"KEYSPACE USE 0", named},
-        {"KEYSPACE ALTER 0 TTL 0", whole && (r->has_ttls || limited)},
+        {"KEYSPACE CREATE 0", r->creates},
+        {"KEYSPACE ALTER 0 TTL 0", r->alters || (whole && (r->has_ttls || limited))},
         {"FUNCTION RESTORE payload REPLACE", whole && r->m->libraries_hash != 0},
         {"ACL SETUSER default", r->options->with_users},
     };
@@ -213,35 +215,69 @@ static void queue_deletions(struct connection *connection, unsigned partitions, 
     }
 }
 
+/* *reply: the first refusal, if there is one. Later replies are then left unread. */
+static int try_deletions(struct client *client, unsigned partitions, bool siblings,
+                         struct failure *failure, struct resp_reply *reply)
+{
+    int st = client_connect(client, failure);
+    if (st == 0)
+        queue_deletions(client->connection, partitions, siblings);
+    for (unsigned i = 0; i < partitions && st == 0 && reply->type != RESP_REPLY_ERROR; i++) {
+        resp_reply_free(reply);
+        *reply = (struct resp_reply){0};
+        st = connection_receive(client->connection, failure, reply);
+    }
+    return st;
+}
+
+/* A keyspace may want more replicas than there are nodes. */
+static unsigned nodes_needed(const struct backup_target *t,
+                             const struct backup_target_keyspace *kind)
+{
+    unsigned replicas = kind->replicas < t->members ? kind->replicas : t->members;
+    unsigned needed = kind->write > 0 ? kind->write : replicas / 2 + 1;
+    return needed < t->members ? needed : t->members;
+}
+
+static int check_alive(const struct backup_target *t, const char *name, unsigned needed,
+                       struct failure *failure)
+{
+    if (t->members_alive >= needed)
+        return 0;
+    return failure_set(failure, ST_DENIED,
+                       UNCHANGED "keyspace %s would accept no writes: they need %u nodes, and only "
+                                 "%u can be reached. `torc status` names the others.",
+                       name, needed, t->members_alive);
+}
+
 int backup_replace_try_writes(struct client *client, const struct backup_target *t,
                               const char *name, const struct backup_target_keyspace *kind,
                               bool exists, struct failure *failure)
 {
     unsigned partitions = kind->one_partition || t->partitions == 0 ? 1 : t->partitions;
-    unsigned needed = kind->write > 0 ? kind->write : kind->replicas / 2 + 1;
+    unsigned needed = nodes_needed(t, kind);
     bool created;
-    if (!exists && t->members > 0 && t->members_alive < needed)
-        return failure_set(failure, ST_DENIED,
-                           UNCHANGED "keyspace %s would accept no writes: they need %u nodes, and "
-                                     "only %u can be reached. `torc status` names the others.",
-                           name, needed, t->members_alive);
     if (!exists)
-        return 0;
+        return check_alive(t, name, needed, failure);
     int st = keyspaces_use(client, name, false, failure, &created);
     if (st < 0)
         return st;
-    queue_deletions(client->connection, partitions, kind->siblings);
-    for (unsigned i = 0; i < partitions && st == 0; i++) {
+    for (struct retry retry = {.timeout_ms = client->timeout_ms}; st == 0;) {
         REPLY_AUTO struct resp_reply reply = {0};
-        st = connection_receive(client->connection, failure, &reply);
-        if (st == 0 && reply.type == RESP_REPLY_ERROR)
+        st = try_deletions(client, partitions, kind->siblings, failure, &reply);
+        if (st == 0 && reply.type != RESP_REPLY_ERROR)
+            return 0;
+        client_disconnect(client);
+        if (client_error_is(&reply, "NOPERM")) /* the restore itself deletes no single key */
+            return check_alive(t, name, needed, failure);
+        bool may_pass = st == 0 ? retry_helps(&reply) : retry_is_loss(st);
+        if (st == 0)
             st = failure_set(failure, ST_DENIED, "%.400s%s", (const char *)reply.data,
                              client_advice(&reply));
+        if (may_pass && t->members_alive >= needed)
+            st = retry_reconnect(&retry, client, false, failure); /* a late deletion is harmless */
     }
-    if (st == 0)
-        return 0;
     const struct failure why = *failure;
-    client_disconnect(client);
     return failure_set(failure, st, UNCHANGED "keyspace %s accepts no writes: %.500s", name,
                        why.text);
 }
@@ -321,7 +357,7 @@ int backup_replace_delete(struct client *client, const struct backup_selection *
     CHECK(only->match == NULL);
     int st = name != NULL ? keyspaces_use(client, name, false, failure, &created) : 0;
     if (st == 0)
-        st = client_call_words(client, failure, &reply, 1, &flush);
+        st = retry_call_words(client, failure, &reply, 1, &flush);
     if (st == 0 && reply.type == RESP_REPLY_ERROR)
         st = failure_set(failure, ST_DENIED, "%s: %s%s", flush, (const char *)reply.data,
                          client_advice(&reply));

@@ -16,6 +16,7 @@ struct backup_replace {
     uint64_t stored_bytes;       /* their pages, times their replicas */
     bool has_ttls, has_siblings; /* some keyspace has a default TTL, or SIBLINGS */
     bool has_cache;              /* some keyspace evicts */
+    bool creates, alters;        /* some keyspace is missing, or gets PARTITIONS 1 or a number */
     bool is_rerun;               /* an earlier run has passed the checks, and may have deleted */
     uint64_t deleted_keys;       /* set by backup_replace_check() */
 };
@@ -23,8 +24,8 @@ struct backup_replace {
 /* Changes nothing. */
 int backup_replace_check(struct client *client, struct backup_replace *r, struct failure *failure);
 /* Shows that each partition of the keyspace acknowledges writes, by deleting keys that don't exist.
- * If the keyspace does not exist yet, checks that enough nodes are alive. May change the client's
- * keyspace. */
+ * Waits through a failover. If the keyspace does not exist yet, or the user may not delete keys,
+ * checks that enough nodes are alive. May change the client's keyspace. */
 int backup_replace_try_writes(struct client *client, const struct backup_target *t,
                               const char *name, const struct backup_target_keyspace *kind,
                               bool exists, struct failure *failure);

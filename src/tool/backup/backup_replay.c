@@ -146,7 +146,8 @@ static int choose(struct store *store, const char *at, struct failure *failure,
     int st = backup_points_list(store, NULL, failure, &points, &count);
     if (st < 0)
         return st;
-    for (size_t i = 0; i < count && found == NULL && at[0] != '\0'; i++)
+    /* The last one: a mark's name is free again once its backup is gone, before its point is. */
+    for (size_t i = 0; i < count && at[0] != '\0'; i++)
         if (strcmp(points[i].label, at) == 0 || strcmp(points[i].name, at) == 0)
             found = &points[i];
     if (found == NULL && strcmp(at, "latest") == 0)

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "backup/backup_keyspaces.h"
 #include "backup/backup_libraries.h"
@@ -166,13 +167,16 @@ int backup_restore(struct client *client, struct store *store, const struct back
 {
     MEM_AUTO struct plan *plans = mem_zalloc((m->keyspace_count + 1) * sizeof(*plans));
     struct backup_restore_options named = *options;
-    if (named.only.keyspace != NULL) /* it may have been selected by its number */
+    bool by_number =
+        named.only.keyspace != NULL && strcmp(named.only.keyspace, m->keyspaces[0].name) != 0;
+    if (by_number)
         named.only.keyspace = m->keyspaces[0].name;
     struct restore r = {.client = client,
                         .store = store,
                         .m = m,
                         .options = &named,
                         .whole = backup_selection_is_all(&options->only),
+                        .by_number = by_number,
                         .plans = plans};
     struct backup_restored counts;
     CHECK(r.whole || !options->with_users);

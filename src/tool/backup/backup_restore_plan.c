@@ -139,6 +139,13 @@ static int plan_keyspace(struct restore *r, size_t i, struct failure *failure)
     p->exists = st == 0;
     if (!p->exists)
         p->kind = backup_keyspace_fit(&r->target, k);
+    if (r->by_number && o->only.replace && o->only.into == NULL && p->kind.number != k->number &&
+        (p->kind.number != 0 || p->kind.keys > 0))
+        return failure_set(failure, ST_INVALID,
+                           "nothing was deleted or restored: database %u of the backup is keyspace "
+                           "%s, which does not have that number here. Name the keyspace to replace "
+                           "with --into.",
+                           k->number, k->name);
     uint64_t rows = k->sum.rows + k->sum.expiring_rows;
     if (k->siblings && !p->kind.siblings && rows > 0 && !o->rows_only)
         return failure_set(failure, ST_UNSUPPORTED,
@@ -263,6 +270,8 @@ static int plan_replace(struct restore *r, struct failure *failure)
         replace.has_ttls |= p->kind.ttl_s != 0 || k->ttl_ms != 0;
         replace.has_cache |= backup_limit_evicts(&p->kind.limit);
         replace.has_siblings |= p->kind.siblings;
+        replace.creates |= !p->exists;
+        replace.alters |= p->gets_home || p->gets_number;
     }
     int st = backup_replace_check(r->client, &replace, failure);
     for (const struct plan *p = r->plans; p < r->plans + r->m->keyspace_count && st == 0; p++)

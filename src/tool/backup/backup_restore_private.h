@@ -55,7 +55,8 @@ struct restore {
     struct store *store;
     const struct backup_manifest *m;
     const struct backup_restore_options *options;
-    bool whole; /* all keys are restored */
+    bool whole;     /* all keys are restored */
+    bool by_number; /* the keyspace was selected by its database number */
     bool is_rerun;
     struct lane lanes[BACKUP_LANES];
     uint64_t total;

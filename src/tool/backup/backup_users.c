@@ -4,11 +4,13 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "client/retry.h"
 
 static int refused(const struct resp_reply *reply, struct slice what, struct failure *failure)
 {
-    return failure_set(failure, ST_DENIED, "%.*s: %.*s%s", (int)what.len, (const char *)what.data,
-                       (int)reply->len, (const char *)reply->data, client_advice(reply));
+    return failure_set(failure, retry_helps(reply) ? ST_AGAIN : ST_DENIED, "%.*s: %.*s%s",
+                       (int)what.len, (const char *)what.data, (int)reply->len,
+                       (const char *)reply->data, client_advice(reply));
 }
 
 /* *ret_plain: the list came from ACL LIST, the fallback for older servers. That shows the setting
@@ -19,7 +21,7 @@ static int list_users(struct client *client, struct failure *failure, struct buf
     BUFFER_AUTO struct buffer users = {0};
     struct resp_reply reply = {0};
     int st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "USERS"});
-    bool plain = st == 0 && reply.type == RESP_REPLY_ERROR;
+    bool plain = st == 0 && reply.type == RESP_REPLY_ERROR && !retry_helps(&reply);
     if (plain) {
         resp_reply_free(&reply);
         reply = (struct resp_reply){0};
