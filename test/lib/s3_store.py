@@ -136,6 +136,9 @@ class FaultyStore(http.server.ThreadingHTTPServer):
         self.empty_pages = 0  # number of empty pages at the start of each listing
         self.read = None  # throttles uploads: (bytes per read, seconds between reads)
         self.full = False  # accept only empty objects, like a Garage bucket at its quota
+        self.conditions = "obeyed"  # If-None-Match is "obeyed", "ignored", or refused with this Answer
+        self.loses_answer = lambda name: False  # true: a PUT is carried out, and then the connection breaks
+        self.putting = threading.Lock()
         self.virtual = False  # the bucket is in the host's name, and never in the path
         self.policy = lambda method, headers: None  # may return an Answer to a correctly signed request
         self.sts = lambda form: Answer(404, body=b"")  # the Answer to a POST
@@ -210,13 +213,21 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if bucket != BUCKET:
             return self.refuse(404, "NoSuchBucket")
         if not name:
-            return self.list(dict(urllib.parse.parse_qsl(parts.query)))
+            return self.list(dict(urllib.parse.parse_qsl(parts.query, keep_blank_values=True)))
         if self.command == "PUT":
             if self.headers["Content-MD5"] != base64.b64encode(hashlib.md5(body).digest()).decode():  # as default retention requires
                 return self.refuse(400, "InvalidRequest")
             if self.server.full and body:
                 return self.answer(403, b"<Error><Code>AccessDenied</Code><Message>Bucket size quota is reached</Message></Error>")
-            self.server.objects[name] = body, time.time()
+            is_conditional = self.signed_headers().get("if-none-match") == "*"
+            if is_conditional and isinstance(self.server.conditions, Answer):
+                return self.fail(self.server.conditions)
+            with self.server.putting:
+                if is_conditional and self.server.conditions == "obeyed" and name in self.server.objects:
+                    return self.refuse(412, "PreconditionFailed")
+                self.server.objects[name] = body, time.time()
+            if self.server.loses_answer(name):
+                return self.fail(Answer(raw=b""))
             return self.answer(200, b"", etag=hashlib.md5(body).hexdigest() if self.server.etags else "of-kms-1")
         if self.command == "DELETE":
             self.server.objects.pop(name, None)

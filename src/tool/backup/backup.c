@@ -8,9 +8,11 @@
 #include <strings.h>
 #include <sys/resource.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "backup/backup_choice.h"
 #include "backup/backup_create.h"
+#include "backup/backup_hold.h"
 #include "backup/backup_partial.h"
 #include "backup/backup_points.h"
 #include "backup/backup_prune.h"
@@ -35,6 +37,7 @@ struct asked {
     const char *name; /* the backup's name; NULL: the latest backup */
     bool incomplete;  /* the command finished, but left out some rows */
     bool partial;     /* the backup lacks partitions */
+    struct backup_hold *hold;
 };
 
 static void print(const struct buffer *text)
@@ -286,11 +289,15 @@ static int list(struct asked *a, struct failure *failure)
 
 /* --- verify, restore --- */
 
-/* Loads the manifest of the named backup, or else of the latest complete one. */
-static int choose(struct asked *a, struct failure *failure, char name[BACKUP_NAME_BYTES],
+/* Loads the manifest of the named backup, or else of the latest complete one. With the options
+ * of a restore, it holds that backup first. */
+static int choose(struct asked *a, const struct backup_restore_options *restores,
+                  struct failure *failure, char name[BACKUP_NAME_BYTES],
                   struct backup_manifest *ret_manifest)
 {
     int st = a->name == NULL ? backup_partial_last_whole(a->store, failure, name) : 0;
+    if (st == 0 && restores != NULL)
+        a->hold = backup_hold_begin(a->store, a->name != NULL ? a->name : name, restores);
     if (st == 0)
         st = backup_manifest_get(a->store, a->name != NULL ? a->name : name, failure, ret_manifest);
     if (st == 0 && a->name != NULL)
@@ -308,7 +315,7 @@ static int verify_ground(struct asked *a, const char *last_name, uint64_t last_m
     struct backup_point *points, latest = {.moment_ms = last_ms};
     struct backup_manifest m = {0};
     size_t count;
-    int st = backup_points_list(a->store, NULL, failure, &points, &count);
+    int st = backup_points_list_beside(a->store, last_name, failure, &points, &count);
     if (st < 0)
         return st;
     for (size_t i = 0; i < count; i++)
@@ -336,7 +343,7 @@ static int verify(struct asked *a, struct failure *failure)
     struct backup_manifest m;
     char name[BACKUP_NAME_BYTES], mark[STORE_NAME_BYTES_MAX + 1];
     uint64_t siblings_left = 0;
-    int st = choose(a, failure, name, &m);
+    int st = choose(a, NULL, failure, name, &m);
     if (st < 0)
         return st;
     st = backup_verify_pages(a->store, &m, failure);
@@ -402,7 +409,7 @@ static int check_choice(struct asked *a, const struct backup_restore_options *op
     if (!options->json)
         print(&text);
     fflush(stdout);
-    backup_choice_tell_points(a->store, m, backup_selection_is_all(&options->only));
+    backup_choice_tell_points(a->store, name, m, backup_selection_is_all(&options->only));
     return 0;
 }
 
@@ -495,7 +502,7 @@ static int restore_backup(struct asked *a, const struct backup_restore_options *
 {
     struct backup_manifest m = {0};
     struct backup_missing missing = {0};
-    int st = choose(a, failure, ret_point->backup, &m);
+    int st = choose(a, options, failure, ret_point->backup, &m);
     if (st < 0)
         return st;
     ret_point->moment_ms = m.moment_ms;
@@ -595,29 +602,60 @@ static int restore(struct asked *a, struct failure *failure)
 
 /* --- prune --- */
 
+/* `names`: see backup_prune_dry(). */
+static void print_pruned(const struct args *args, const struct buffer *names,
+                         const struct backup_pruned *done)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    bool json = args->output == OUTPUT_JSON;
+    if (json)
+        buffer_printf(&text, "{\"removed\":%" PRIu64 ",\"removed_bytes\":%" PRIu64 "%s",
+                      done->backups, done->bytes,
+                      args->dry_run ? ",\"dry_run\":true,\"names\":[" : "");
+    for (size_t at = 0; at < names->len; at += strlen((char *)names->data + at) + 1)
+        buffer_printf(&text, json ? "%s\"%s\"" : "%swould remove backup %s\n",
+                      json && at > 0 ? "," : "", (char *)names->data + at);
+    if (json) {
+        buffer_append_str(&text, args->dry_run ? "]}\n" : "}\n");
+    } else {
+        buffer_printf(&text, "%s %" PRIu64 " %s and ", args->dry_run ? "would remove" : "removed",
+                      COUNTED(done->backups, "backup", "backups"));
+        layout_bytes(&text, done->bytes);
+        buffer_printf(&text, " of rows that no other has%s\n",
+                      args->dry_run ? "; nothing was changed" : "");
+    }
+    print(&text);
+}
+
+/* Other programs read 6M as months. Scripts may rely on minutes, so they get only a warning. */
+static int check_capital_m(uint64_t keep_ms, struct failure *failure)
+{
+    double n = (double)keep_ms / 60000;
+    failure_set(failure, ST_INVALID,
+                "--keep %gM means minutes, not months. Write %gd for months, or %gm for minutes.",
+                n, n * 31, n);
+    if (isatty(STDIN_FILENO) && (isatty(STDOUT_FILENO) || isatty(STDERR_FILENO)))
+        return ST_INVALID;
+    fprintf(stderr, "torc: WARNING: %s\n", failure->text);
+    return 0;
+}
+
 static int prune(struct asked *a, struct failure *failure)
 {
+    BUFFER_AUTO struct buffer names = {0};
     struct backup_pruned done;
     const struct backup_keep keep = {.count = a->args->keep, .ms = a->args->keep_ms};
     if (keep.count == 0 && keep.ms == 0)
         return failure_set(failure, ST_INVALID,
                            "say how many backups stay, or for how long: torc backup prune "
                            "DIRECTORY --keep 14d");
-    int st = backup_prune(a->store, keep, failure, &done);
-    if (st < 0)
-        return st;
-    if (a->args->output == OUTPUT_JSON) {
-        printf("{\"removed\":%" PRIu64 ",\"removed_bytes\":%" PRIu64 "}\n", done.backups,
-               done.bytes);
-        return 0;
-    }
-    BUFFER_AUTO struct buffer text = {0};
-    buffer_printf(&text, "removed %" PRIu64 " backup%s and ", done.backups,
-                  done.backups == 1 ? "" : "s");
-    layout_bytes(&text, done.bytes);
-    buffer_append_str(&text, " of rows that no other has\n");
-    print(&text);
-    return 0;
+    int st = a->args->keep_capital_m ? check_capital_m(keep.ms, failure) : 0;
+    if (st == 0)
+        st = a->args->dry_run ? backup_prune_dry(a->store, keep, failure, &names, &done)
+                              : backup_prune(a->store, keep, failure, &done);
+    if (st == 0)
+        print_pruned(a->args, &names, &done);
+    return st;
 }
 
 static const struct verb {
@@ -664,6 +702,7 @@ static int run(const struct args *args, struct client *client, struct failure *f
         backup_report_failed(client, verb->run == verify);
     if (st < 0 && verb->run == archive && !interrupt_pending())
         backup_report_archive_failed(client);
+    backup_hold_end(a.hold);
     store_close(a.store);
     *ret_incomplete = a.incomplete || a.partial;
     return st;

@@ -7,6 +7,7 @@
 
 #include "backup/backup_aside.h"
 #include "backup/backup_create.h"
+#include "backup/backup_order.h"
 #include "backup/backup_origin.h"
 #include "backup/backup_points.h"
 #include "backup/backup_report.h"
@@ -306,15 +307,19 @@ static int find_backup(struct store *s, const char *backup, struct failure *fail
 {
     char object[BACKUP_OBJECT_BYTES];
     struct store_list all;
-    int st = backup_manifest_list(s, failure, &all);
+    int st = backup_manifest_list_in(s, BACKUP_FOLDER, failure, &all);
     if (st < 0)
         return st;
     snprintf(object, sizeof(object), BACKUP_FOLDER "%s", backup);
     const struct store_object *found = store_list_find(&all, object);
     *ret_there = found != NULL;
     *ret_latest = found != NULL && found == &all.items[all.count - 1];
+    if (*ret_latest) { /* by its name; a wrong "no" only makes a mark wait for a running prune */
+        st = backup_order_sort(s, failure, &all);
+        *ret_latest = strcmp(all.items[all.count - 1].name, object) == 0;
+    }
     store_list_free(&all);
-    return 0;
+    return st;
 }
 
 /* Checks that the new point's backup still exists; if not, removes the point and fails. Points take
@@ -457,6 +462,8 @@ static int make_point(struct client *client, struct store *store, const char *la
             st = make(&c, client, &ground, label, failure);
             if (st == 0)
                 st = confirm(&c, aside == NULL, failure);
+            if (st == 0)
+                backup_origin_followed(store, NULL);
             *ret_point = c.point;
             making_free(&c);
             if (st == 0)

@@ -28,10 +28,13 @@ static int find_other(struct store *s, const char *name, const struct backup_man
     int st = backup_manifest_list(s, failure, &all);
     if (st < 0)
         return st;
-    for (size_t i = all.count; i > 0 && ret_other->name[0] == '\0'; i--) {
+    size_t end = 0;
+    while (end < all.count && strcmp(all.items[end].name + BACKUP_FOLDER_BYTES, name) != 0)
+        end++;
+    for (size_t i = end; i > 0 && ret_other->name[0] == '\0'; i--) {
         const char *older = all.items[i - 1].name + BACKUP_FOLDER_BYTES;
         struct backup_manifest m;
-        if (strcmp(older, name) >= 0 || backup_manifest_get(s, older, &ignored, &m) < 0)
+        if (backup_manifest_get(s, older, &ignored, &m) < 0)
             continue;
         if (is_other(&m, last)) {
             snprintf(ret_other->name, sizeof(ret_other->name), "%s", older);
@@ -69,14 +72,15 @@ int backup_choice_check(struct store *s, const char *name, const struct backup_m
 }
 
 /* Searches all backups: points may be based on an older one (backup/backup_points.h). */
-void backup_choice_tell_points(struct store *s, const struct backup_manifest *m, bool whole)
+void backup_choice_tell_points(struct store *s, const char *name, const struct backup_manifest *m,
+                               bool whole)
 {
     struct backup_point *points;
     const struct backup_point *last = NULL;
     struct failure why;
     size_t count, newer = 0;
     char moment[UTC_BYTES];
-    if (backup_points_list(s, NULL, &why, &points, &count) < 0) {
+    if (backup_points_list_beside(s, name, &why, &points, &count) < 0) {
         fprintf(stderr, "torc: there may be newer points in time: %s\n", why.text);
         return;
     }

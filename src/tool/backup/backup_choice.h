@@ -11,4 +11,5 @@ int backup_choice_check(struct store *s, const char *name, const struct backup_m
                         const struct backup_origin *target, struct failure *failure);
 /* If there are points in time later than `m`, says so on stderr, with how to restore the last.
  * whole: the restore covers all keys. */
-void backup_choice_tell_points(struct store *s, const struct backup_manifest *m, bool whole);
+void backup_choice_tell_points(struct store *s, const char *name, const struct backup_manifest *m,
+                               bool whole);

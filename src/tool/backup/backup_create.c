@@ -1,10 +1,12 @@
 #include "backup/backup_create.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "backup/backup_nodes.h"
 #include "backup/backup_origin.h"
 #include "backup/backup_packer.h"
+#include "backup/backup_partial.h"
 #include "backup/backup_source.h"
 #include "backup/backup_turns.h"
 #include "backup/backup_users.h"
@@ -137,6 +139,18 @@ static int look_origin(struct create *c, struct client *client, struct failure *
     return st == 0 ? backup_origin_check(c->store, &c->origin, failure) : st;
 }
 
+static int find_previous(struct store *s, struct failure *failure, char ret_name[BACKUP_NAME_BYTES])
+{
+    struct store_list all;
+    int st = backup_partial_list_all(s, failure, &all);
+    if (st < 0)
+        return st;
+    snprintf(ret_name, BACKUP_NAME_BYTES, "%.*s", BACKUP_NAME_BYTES - 1,
+             all.count > 0 ? all.items[all.count - 1].name + BACKUP_FOLDER_BYTES : "");
+    store_list_free(&all);
+    return 0;
+}
+
 /* Asks the nodes in turn, since one may be cut off from the others. A partial backup stays at its
  * node while that answers: one that is cut off would leave out nearly everything. */
 static int begin(struct create *c, struct client *client, struct failure *failure,
@@ -170,6 +184,7 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
                      struct backup_manifest *m, bool *ret_again)
 {
     struct backup_source *source = NULL;
+    char previous[BACKUP_NAME_BYTES] = "";
     store_list_free(&c->there);
     store_list_free(&c->notes);
     int st = look_origin(c, client, failure);
@@ -178,7 +193,10 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
     if (st == 0)
         st = backup_page_distrust(c->store, &c->there, failure, &c->notes);
     if (st == 0)
+        st = find_previous(c->store, failure, previous);
+    if (st == 0)
         st = begin(c, client, failure, m, &source);
+    memcpy(m->previous, previous, sizeof(previous));
     backup_origin_name(&c->origin, m->cluster);
     *ret_again = st == 0 || (client->connection == NULL && c->nodes.others.count > 0);
     if (st == 0)
@@ -241,8 +259,8 @@ int backup_create(struct client *client, struct store *store, struct backup_wish
         st = backup_manifest_put(store, &m, failure, made.name);
     if (st == 0)
         st = store_sync(store, failure);
-    if (st == 0 && m.lack_count == 0)
-        backup_origin_followed(store, &c.origin);
+    if (st == 0)
+        backup_origin_followed(store, m.lack_count > 0 ? &c.origin : NULL);
     if (st == 0)
         remove_notes(&c, &m);
     made.new_bytes = c.new_bytes;

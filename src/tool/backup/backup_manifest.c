@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "backup/backup_names.h"
+#include "backup/backup_order.h"
 #include "backup/packed.h"
 #include "base/mem.h"
 
@@ -17,9 +18,7 @@
 #define FORMAT_SIBLINGS    4
 #define FORMAT_FIELD_TTLS  5
 #define FORMAT_LIBRARIES   6
-#define PARTIAL            "-partial" /* suffix of a partial backup's name */
 #define LEVEL              3
-#define NAMES_TRIED        100
 #define TEXT_BYTES_MAX     (UINT64_C(1) << 30)
 #define PARTITIONS_MAX     16384
 #define SETTINGS_MAX       128
@@ -249,53 +248,32 @@ void backup_manifest_name(uint64_t moment_ms, char ret_name[BACKUP_NAME_BYTES])
 void backup_manifest_object(const char *name, char ret_object[STORE_NAME_BYTES_MAX + 1])
 {
     snprintf(ret_object, STORE_NAME_BYTES_MAX + 1, "%s%.40s",
-             strstr(name, PARTIAL) != NULL ? BACKUP_PARTIAL_FOLDER : BACKUP_FOLDER, name);
+             strstr(name, BACKUP_PARTIAL_ENDING) != NULL ? BACKUP_PARTIAL_FOLDER : BACKUP_FOLDER,
+             name);
 }
 
-/* Finds an unused name for the backup. */
-static int find_name(struct store *s, const struct backup_manifest *m, struct failure *failure,
-                     char name[BACKUP_NAME_BYTES])
-{
-    struct store_list all;
-    int st =
-        store_list(s, m->lack_count > 0 ? BACKUP_PARTIAL_FOLDER : BACKUP_FOLDER, failure, &all);
-    if (st < 0)
-        return st;
-    char moment[BACKUP_NAME_BYTES], object[STORE_NAME_BYTES_MAX + 1];
-    backup_manifest_name(m->moment_ms, moment);
-    if (m->lack_count > 0)
-        strcat(moment, PARTIAL);
-    bool taken = true;
-    for (unsigned i = 1; i < NAMES_TRIED && taken; i++) {
-        snprintf(name, BACKUP_NAME_BYTES, i == 1 ? "%.30s" : "%.30s-%02u", moment, i);
-        backup_manifest_object(name, object);
-        taken = store_list_find(&all, object) != NULL;
-    }
-    store_list_free(&all);
-    return taken ? failure_set(failure, ST_EXISTS, "there are too many backups of %s already.",
-                               moment)
-                 : 0;
-}
-
-int backup_manifest_put(struct store *s, const struct backup_manifest *m, struct failure *failure,
-                        char ret_name[BACKUP_NAME_BYTES])
-{
-    char object[STORE_NAME_BYTES_MAX + 1];
-    int st = find_name(s, m, failure, ret_name);
-    if (st < 0)
-        return st;
-    backup_manifest_object(ret_name, object);
-    return backup_manifest_put_as(s, object, m, failure);
-}
-
-int backup_manifest_put_as(struct store *s, const char *object, const struct backup_manifest *m,
-                           struct failure *failure)
+static int put(struct store *s, const char *object, const struct backup_manifest *m, bool only_new,
+               struct failure *failure)
 {
     BUFFER_AUTO struct buffer packed = {0};
     char *text = manifest_text(m);
     int st = packed_put_checked(slice_str(text), LEVEL, failure, &packed);
     free(text);
-    return st == 0 ? store_put(s, object, buffer_slice(&packed), failure) : st;
+    if (st < 0)
+        return st;
+    return (only_new ? store_put_new : store_put)(s, object, buffer_slice(&packed), failure);
+}
+
+int backup_manifest_put_as(struct store *s, const char *object, const struct backup_manifest *m,
+                           struct failure *failure)
+{
+    return put(s, object, m, false, failure);
+}
+
+int backup_manifest_put_new(struct store *s, const char *object, const struct backup_manifest *m,
+                            struct failure *failure)
+{
+    return put(s, object, m, true, failure);
 }
 
 /* --- reading untrusted input --- */
@@ -529,5 +507,13 @@ int backup_manifest_list_in(struct store *s, const char *folder, struct failure 
 
 int backup_manifest_list(struct store *s, struct failure *failure, struct store_list *ret_list)
 {
-    return backup_manifest_list_in(s, BACKUP_FOLDER, failure, ret_list);
+    struct store_list all = {0};
+    int st = backup_manifest_list_in(s, BACKUP_FOLDER, failure, &all);
+    if (st == 0)
+        st = backup_order_sort(s, failure, &all);
+    if (st == 0)
+        *ret_list = all;
+    else
+        store_list_free(&all);
+    return st;
 }

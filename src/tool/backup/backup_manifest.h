@@ -79,6 +79,8 @@ struct backup_manifest {
     struct backup_whole
         *lacks;        /* partitions that a partial backup lacks, ascending in each layer */
     size_t lack_count; /* 0: the backup is complete */
+    /* Only while a backup is made: the store's latest one before its moment; "": none. */
+    char previous[BACKUP_NAME_BYTES];
     /* Only for a point in time: */
     char after[BACKUP_POINT_BYTES]; /* the previous point; "": the backup itself */
     struct backup_whole *wholes;    /* partitions stored in full, not as changes */
@@ -107,11 +109,12 @@ bool backup_manifest_has_collections(const struct backup_manifest *m);
 uint64_t backup_manifest_rows(const struct backup_manifest *m);
 uint64_t backup_manifest_bytes(const struct backup_manifest *m); /* stored size of its pages */
 
-/* Makes a backup's name from its time. Names sort chronologically. */
+/* Makes a backup's name from its time. */
 void backup_manifest_name(uint64_t moment_ms, char ret_name[BACKUP_NAME_BYTES]);
 /* Makes the object name of a complete or partial backup's manifest. */
 void backup_manifest_object(const char *name, char ret_object[STORE_NAME_BYTES_MAX + 1]);
-/* Stores the manifest, named by its time. If that name is taken, uses the next free one. */
+/* Stores the manifest, named by its time. If that name is taken, uses the next free one. The backup
+ * sorts after m->previous, whatever its name (backup/backup_order.h). */
 int backup_manifest_put(struct store *s, const struct backup_manifest *m, struct failure *failure,
                         char ret_name[BACKUP_NAME_BYTES]);
 int backup_manifest_get(struct store *s, const char *name, struct failure *failure,
@@ -119,16 +122,20 @@ int backup_manifest_get(struct store *s, const char *name, struct failure *failu
 /* Like backup_manifest_put() and backup_manifest_get(), but with an explicit object name. */
 int backup_manifest_put_as(struct store *s, const char *object, const struct backup_manifest *m,
                            struct failure *failure);
+/* Returns ST_EXISTS as store_put_new() does. */
+int backup_manifest_put_new(struct store *s, const char *object, const struct backup_manifest *m,
+                            struct failure *failure);
 int backup_manifest_get_as(struct store *s, const char *object, struct failure *failure,
                            struct backup_manifest *ret_manifest);
-/* backup_manifest_list() lists the complete backups, oldest first. A backup's name starts at
- * item.name + BACKUP_FOLDER_BYTES. */
+/* backup_manifest_list() lists the complete backups, in the order in which they were made. A
+ * backup's name starts at item.name + BACKUP_FOLDER_BYTES. */
 #define BACKUP_FOLDER         "backups/"
 #define BACKUP_PARTIAL_FOLDER "partial/"
+#define BACKUP_PARTIAL_ENDING "-partial"
 #define BACKUP_FOLDER_BYTES   (sizeof(BACKUP_FOLDER) - 1)
 _Static_assert(sizeof(BACKUP_PARTIAL_FOLDER) == sizeof(BACKUP_FOLDER), "names begin at one offset");
 int backup_manifest_list(struct store *s, struct failure *failure, struct store_list *ret_list);
-/* The same for either folder. Both leave out files that have neither the name nor the contents of
- * a manifest, such as an operator's notes. */
+/* Lists either folder, sorted by name. Both functions leave out files that have neither the name
+ * nor the contents of a manifest, such as an operator's notes. */
 int backup_manifest_list_in(struct store *s, const char *folder, struct failure *failure,
                             struct store_list *ret_list);

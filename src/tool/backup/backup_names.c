@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <stddef.h>
 
+#include "backup/backup_origin.h"
 #include "backup/backup_summary.h"
 
 #define X2(text) text text
@@ -22,6 +23,8 @@ bool backup_names_is_own(const char *object)
         BACKUP_POINTS BACKUP "/" POINT,
         BACKUP_CHANGES BACKUP "/" POINT ".+(" DIGIT ")-+(" DIGIT ")",
         BACKUP_CHANGES BACKUP "/" BACKUP_SUMMARY,
+        BACKUP_HOLDS X4(X4(HEX)) "-*",
+        BACKUP_FOLLOWS X4(X4(HEX)),
         "running/@(create|prune)-*",
     };
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++)

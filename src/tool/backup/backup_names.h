@@ -4,5 +4,6 @@
 
 #include <stdbool.h>
 
-/* Whether `object` is named like a manifest, a page, a point in time, its changes, or a lock. */
+/* Whether `object` is named like a manifest, a page, a point in time, its changes, a lock, a hold
+ * or a mark in follows/. */
 bool backup_names_is_own(const char *object);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backup/backup_names.h"
 #include "backup/backup_source.h"
 
 #define MARK_BYTES (sizeof(BACKUP_FOLLOWS) + BACKUP_ID_CHARS)
@@ -59,6 +60,16 @@ static void mark_name(const uint8_t *id, char name[MARK_BYTES])
     snprintf(name, MARK_BYTES, BACKUP_FOLLOWS "%.*s", BACKUP_ID_CHARS, (const char *)id);
 }
 
+/* Whether the mark was made before backup `last`. Older builds write only a newline, and don't
+ * remove the marks of other clusters. */
+static bool has_lapsed(struct store *s, const char *mark, const char *last)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    struct failure ignored; /* the mark's contents only cover a removal that has failed */
+    return store_get(s, mark, &ignored, &text) == 0 && text.len > 1 &&
+           !slice_equal(buffer_slice(&text), slice_str(last));
+}
+
 /* *ret_may: cluster `o` may make the next backup. name: set to the latest backup; "": none. */
 static int look(struct store *s, const struct backup_origin *o, struct failure *failure,
                 char name[BACKUP_NAME_BYTES], uint64_t *ret_rows, bool *ret_may)
@@ -89,7 +100,7 @@ static int look(struct store *s, const struct backup_origin *o, struct failure *
         return st;
     for (size_t at = 0; at < o->ids.len; at += BACKUP_ID_CHARS) {
         mark_name(o->ids.data + at, mark);
-        *ret_may |= store_list_find(&marks, mark) != NULL;
+        *ret_may |= store_list_find(&marks, mark) != NULL && !has_lapsed(s, mark, name);
     }
     store_list_free(&marks);
     return 0;
@@ -122,21 +133,21 @@ int backup_origin_follow(struct store *s, const struct backup_origin *o, struct 
     if (st < 0 || may)
         return st;
     mark_name(o->ids.data, mark);
-    st = store_put(s, mark, slice_str("\n"), failure);
+    st = store_put(s, mark, slice_str(name), failure);
     *ret_new = st == 0;
     return st == 0 ? store_sync(s, failure) : st;
 }
 
-void backup_origin_followed(struct store *s, const struct backup_origin *o)
+void backup_origin_followed(struct store *s, const struct backup_origin *spared)
 {
     struct store_list marks;
-    struct failure ignored; /* a leftover mark only permits what has already happened */
-    char mark[MARK_BYTES];
+    struct failure ignored; /* a leftover mark lapses with the next backup */
     if (store_list(s, BACKUP_FOLLOWS, &ignored, &marks) < 0)
         return;
-    for (size_t at = 0; at < o->ids.len; at += BACKUP_ID_CHARS) {
-        mark_name(o->ids.data + at, mark);
-        if (store_list_find(&marks, mark) != NULL)
+    for (size_t i = 0; i < marks.count; i++) {
+        const char *mark = marks.items[i].name;
+        if (backup_names_is_own(mark) &&
+            (spared == NULL || !backup_origin_may_be(spared, mark + strlen(BACKUP_FOLLOWS))))
             store_remove(s, mark, &ignored);
     }
     store_list_free(&marks);

@@ -3,7 +3,10 @@
  * use --new-cluster. Clusters and standalone nodes have ids. A standalone node keeps its backups
  * when it becomes a cluster member.
  *
- *   follows/ID    that cluster may make the next backup */
+ *   follows/ID    that cluster may make the next backup; holds the name of the latest one
+ *
+ * The right ends with the next backup or point in time of any cluster. So a cluster that was
+ * restored as a rehearsal loses it when the original backs up again. */
 #pragma once
 
 #include "backup/backup_manifest.h"
@@ -28,5 +31,6 @@ int backup_origin_check(struct store *s, const struct backup_origin *o, struct f
 /* Allows `o` to make backups in the store. *ret_new: it was not allowed before. */
 int backup_origin_follow(struct store *s, const struct backup_origin *o, struct failure *failure,
                          bool *ret_new);
-/* Removes the mark after o's first backup. The previous cluster can no longer add backups. */
-void backup_origin_followed(struct store *s, const struct backup_origin *o);
+/* Removes the marks after a backup or a point in time. `spared` keeps its own, since a partial
+ * backup does not make the store its cluster's; it may be NULL. */
+void backup_origin_followed(struct store *s, const struct backup_origin *spared);

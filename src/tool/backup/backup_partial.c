@@ -1,9 +1,9 @@
 #include "backup/backup_partial.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "backup/backup_order.h"
 #include "base/json_text.h"
 #include "client/print.h"
 
@@ -90,27 +90,23 @@ bool backup_partial_warn(const char *name, const struct backup_manifest *m)
 
 /* --- listing partial and complete backups --- */
 
-static int by_name(const void *a, const void *b)
-{
-    return strcmp(((const struct store_object *)a)->name + BACKUP_FOLDER_BYTES,
-                  ((const struct store_object *)b)->name + BACKUP_FOLDER_BYTES);
-}
-
 int backup_partial_list_all(struct store *s, struct failure *failure, struct store_list *ret_list)
 {
-    struct store_list all, partial;
+    struct store_list all = {0}, partial;
     int st = backup_manifest_list_in(s, BACKUP_PARTIAL_FOLDER, failure, &partial);
     if (st < 0)
         return st;
-    st = backup_manifest_list(s, failure, &all);
+    st = backup_manifest_list_in(s, BACKUP_FOLDER, failure, &all);
     for (size_t i = 0; st == 0 && i < partial.count; i++)
         store_list_add(&all, partial.items[i].name, partial.items[i].bytes,
                        partial.items[i].changed_ms);
-    if (st == 0 && partial.count > 0)
-        qsort(all.items, all.count, sizeof(*all.items), by_name);
+    if (st == 0)
+        st = backup_order_sort(s, failure, &all);
     store_list_free(&partial);
     if (st == 0)
         *ret_list = all;
+    else
+        store_list_free(&all);
     return st;
 }
 

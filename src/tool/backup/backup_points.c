@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "backup/backup_order.h"
 #include "base/mem.h"
 
 #define MOMENT_CHARS 20 /* 20261220T113000.123Z */
@@ -80,4 +81,23 @@ int backup_points_list_after(struct store *s, const char *backup, const char *af
     *ret_points = points;
     *ret_count = count;
     return 0;
+}
+
+int backup_points_list_beside(struct store *s, const char *backup, struct failure *failure,
+                              struct backup_point **ret_points, size_t *ret_count)
+{
+    struct backup_order order;
+    size_t count = 0, kept = 0;
+    int st = backup_order_get(s, failure, &order);
+    if (st < 0)
+        return st;
+    uint64_t serial = backup_order_serial(&order, backup);
+    st = backup_points_list(s, NULL, failure, ret_points, &count);
+    for (size_t i = 0; i < count; i++)
+        if (backup_order_serial(&order, (*ret_points)[i].backup) >= serial)
+            (*ret_points)[kept++] = (*ret_points)[i];
+    backup_order_free(&order);
+    if (st == 0)
+        *ret_count = kept;
+    return st;
 }

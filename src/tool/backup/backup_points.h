@@ -51,6 +51,10 @@ int backup_points_list(struct store *s, const char *backup, struct failure *fail
 int backup_points_list_after(struct store *s, const char *backup, const char *after,
                              struct failure *failure, struct backup_point **ret_points,
                              size_t *ret_count);
+/* Like backup_points_list() of all, but without the points of backups whose serial is below that of
+ * `backup` (backup/backup_order.h). Those are older than `backup`, whatever their times say. */
+int backup_points_list_beside(struct store *s, const char *backup, struct failure *failure,
+                              struct backup_point **ret_points, size_t *ret_count);
 
 /* Makes a point now, after a new backup if there is no usable base. `label` may be "". ST_EXISTS:
  * the label is taken. ST_INVALID: it is malformed. ST_LIMIT: several backups were made, and each

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "backup/backup_hold.h"
 #include "backup/backup_partial.h"
 #include "backup/backup_trees.h"
 #include "base/check.h"
@@ -56,7 +57,7 @@ static int prefer_backup(struct store *store, uint64_t at_ms, struct failure *fa
     char oldest[BACKUP_NAME_BYTES], newest[BACKUP_NAME_BYTES];
     struct store_list all;
     bool found = false;
-    int st = backup_manifest_list(store, failure, &all);
+    int st = backup_manifest_list_in(store, BACKUP_FOLDER, failure, &all);
     if (st < 0)
         return st;
     backup_manifest_name(point->moment_ms, oldest);
@@ -520,6 +521,8 @@ int backup_restore_at(struct client *client, struct store *store, const char *at
     struct backup_restored restored = {0};
     struct backup_missing missing = {0};
     int st = choose(store, at, failure, ret_point);
+    struct backup_hold *hold =
+        st == 0 ? backup_hold_begin(store, ret_point->backup, options) : NULL;
     bool replays = st == 0 && ret_point->name[0] != '\0';
     if (replays)
         st = prepare(&r, ret_point, failure);
@@ -536,6 +539,7 @@ int backup_restore_at(struct client *client, struct store *store, const char *at
     restored.missing = missing;
     if (st == 0)
         *ret_restored = restored;
+    backup_hold_end(hold);
     backup_manifest_free(&m);
     backup_manifest_free(&base);
     replay_free(&r);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "backup/backup_names.h"
+#include "backup/backup_order.h"
 #include "backup/backup_origin.h"
 #include "backup/backup_points.h"
 #include "backup/backup_prune.h"
@@ -17,31 +18,46 @@
 #define LAPSE_MS (DEAD_MS - RENEW_MS) /* leaves a margin for slow requests and clock skew */
 #define WAIT_MS  500
 
-/* Finds out whether a process of that kind is running. Removes the locks of dead processes. */
-static int find_other(struct store *s, const char *kind, struct failure *failure, bool *ret_found)
+bool turn_expire(struct store *s, const struct store_object *o, uint64_t store_ms, uint64_t life_ms)
+{
+    struct failure ignored; /* the next process tries again */
+    bool expired = o->changed_ms + life_ms <= store_ms;
+    if (expired)
+        store_remove(s, o->name, &ignored);
+    else if (o->changed_ms > store_ms + life_ms)
+        store_touch(s, o->name, &ignored);
+    return expired;
+}
+
+/* Finds out whether a process of that kind is running. With a turn, also reads the store's clock
+ * from its lock, and removes the locks of dead processes. */
+static int find_other(struct store *s, struct turn *t, const char *kind, struct failure *failure,
+                      bool *ret_found)
 {
     struct store_list list;
     int st = store_list(s, FOLDER, failure, &list);
     *ret_found = false;
     if (st < 0)
         return st;
+    const struct store_object *own = t != NULL ? store_list_find(&list, t->name) : NULL;
+    uint64_t store_ms = own != NULL ? own->changed_ms : wall_ms();
     for (size_t i = 0; i < list.count; i++) {
         const struct store_object *o = &list.items[i];
-        struct failure ignored;
         if (!backup_names_is_own(o->name))
             continue;
-        if (o->changed_ms + DEAD_MS <= wall_ms())
-            store_remove(s, o->name, &ignored);
-        else if (strncmp(o->name + strlen(FOLDER), kind, strlen(kind)) == 0)
-            *ret_found = true;
+        bool dead = own != NULL ? turn_expire(s, o, store_ms, DEAD_MS)
+                                : o->changed_ms + DEAD_MS <= store_ms;
+        *ret_found |= !dead && strncmp(o->name + strlen(FOLDER), kind, strlen(kind)) == 0;
     }
+    if (t != NULL)
+        t->store_ms = store_ms;
     store_list_free(&list);
     return 0;
 }
 
 /* Removes stale half-written objects, but only in Torc's folders: users may keep files beside
  * them. */
-static void clear_dead(struct store *s)
+static void clear_dead(struct store *s, uint64_t store_ms)
 {
     static const char *const folders[] = {
         "",
@@ -53,10 +69,12 @@ static void clear_dead(struct store *s)
         BACKUP_CHANGES,
         BACKUP_VERIFIED,
         BACKUP_FOLLOWS,
+        BACKUP_SERIALS,
+        BACKUP_HOLDS,
         FOLDER,
     };
     for (size_t i = 0; i < sizeof(folders) / sizeof(folders[0]); i++)
-        store_clear(s, folders[i], wall_ms() - DEAD_MS);
+        store_clear(s, folders[i], store_ms - DEAD_MS);
 }
 
 int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn *ret_turn)
@@ -67,7 +85,7 @@ int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn
              (unsigned long long)wall_ms(), (unsigned)randombytes_random());
     int st = turn_renew(&t, failure);
     while (st == 0 && other) {
-        st = find_other(s, prune ? "create" : "prune", failure, &other);
+        st = find_other(s, &t, prune ? "create" : "prune", failure, &other);
         if (st == 0 && other && prune)
             st = failure_set(failure, ST_LOCKED,
                              "a backup is being made there: prune when it has ended. (One that was "
@@ -81,7 +99,7 @@ int turn_begin(struct store *s, bool prune, struct failure *failure, struct turn
         turn_end(&t);
         return st;
     }
-    clear_dead(s);
+    clear_dead(s, t.store_ms);
     *ret_turn = t;
     return 0;
 }
@@ -90,7 +108,7 @@ int turn_wait_for_prune(struct store *s, struct failure *failure)
 {
     for (bool said = false;; said = true) {
         bool runs;
-        int st = find_other(s, "prune", failure, &runs);
+        int st = find_other(s, NULL, "prune", failure, &runs);
         if (st < 0 || !runs)
             return st;
         if (!said)

@@ -134,6 +134,7 @@ static int apply_parsed(struct args *args, enum option_id id, const char *value,
         return st;
     case OPTION_KEEP:
         args->keep = 0;
+        args->keep_capital_m = strchr(value, 'M') != NULL && strchr(value, 'M')[1] == '\0';
         if (number_parse_duration(slice_str(value), 0, &args->keep_ms) == 0 && args->keep_ms > 0)
             return 0;
         args->keep_ms = 0;

@@ -27,7 +27,7 @@
 #define RENEW_AHEAD_MS   300000 /* renew keys this long before expiry, or at half their lifetime */
 #define RENEW_PAUSE_MS   1000   /* minimum time between early renewals */
 #define RENEW_AGAIN_MS   30000  /* longest wait after a failed renewal */
-#define HEADERS_MAX      7      /* signed headers */
+#define HEADERS_MAX      8      /* signed headers */
 #define MD5_CHARS        sodium_base64_ENCODED_LEN(S3_MD5_BYTES, sodium_base64_VARIANT_ORIGINAL)
 
 struct call { /* the state of one s3_call() */
@@ -222,6 +222,7 @@ static size_t list_headers(const struct s3 *s, const struct call *c, const char 
     const struct s3_header all[HEADERS_MAX] = {
         {"content-md5", md5},
         {"host", s->address.host},
+        {"if-none-match", c->ask->only_new ? "*" : ""},
         {"x-amz-content-sha256", c->body_hash},
         {"x-amz-date", moment},
         {"x-amz-security-token", c->keys.token},
@@ -317,6 +318,13 @@ int s3_call(struct s3 *s, const struct s3_ask *ask, struct failure *failure,
         bool passes = st == ST_CLOSED || st == ST_TIMEOUT, answered = st == 0;
         if (answered && answer->status / 100 != 2)
             st = s3_error(s->where, answer->status, buffer_slice(&answer->body), failure, &passes);
+        if (answered && ask->only_new && answer->status == 412) {
+            st = ST_EXISTS;
+        } else if (answered && ask->only_new &&
+                   (answer->status == 501 || (answer->status == 400 && st == ST_IO))) {
+            st = ST_UNSUPPORTED;
+            passes = false;
+        }
         if (answered && st == ST_DENIED && !passes && !renewed) {
             int renewal = renew_keys(s, http, &c.keys, failure);
             renewed = renewal == 0;

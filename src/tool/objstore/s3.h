@@ -26,6 +26,7 @@ struct s3_ask {
     struct slice body;
     const uint8_t *md5; /* of the body; NULL: send no Content-MD5 */
     bool tidies;        /* after an interrupt, gets the grace period of a DELETE */
+    bool only_new;      /* send If-None-Match */
 };
 
 struct http_answer; /* objstore/http.h */
@@ -39,6 +40,7 @@ void s3_close(struct s3 *s); /* NULL is allowed */
 
 const char *s3_where(const struct s3 *s);  /* as passed to s3_open() */
 const char *s3_prefix(const struct s3 *s); /* the key prefix: "", or ending in a slash */
-/* Returns 0 on success, and ST_NOTFOUND if there is no such object. */
+/* Returns 0 on success, and ST_NOTFOUND if there is no such object. With `only_new`, returns
+ * ST_EXISTS if there is one, and ST_UNSUPPORTED if the store may have refused the condition. */
 int s3_call(struct s3 *s, const struct s3_ask *ask, struct failure *failure,
             struct http_answer *answer);

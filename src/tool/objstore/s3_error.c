@@ -57,6 +57,7 @@ static const struct {
     {"TooManyRequestsException", ST_CLOSED, true, BUSY},
     {"PriorRequestNotComplete", ST_CLOSED, true, BUSY},
     {"OperationAborted", ST_CLOSED, true, BUSY},
+    {"ConditionalRequestConflict", ST_CLOSED, true, BUSY},
     {"IDPCommunicationError", ST_CLOSED, true, ""},             /* from STS */
     {"SecondLevelDomainForbidden", ST_INVALID, false, VIRTUAL}, /* Alibaba */
     {"PathStyleDomainForbidden", ST_INVALID, false, VIRTUAL},   /* Tencent */

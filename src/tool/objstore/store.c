@@ -70,6 +70,13 @@ static int check_mark(const struct store *s, struct slice mark, struct failure *
         s->where);
 }
 
+static int read_mark(struct store *s, struct failure *failure)
+{
+    BUFFER_AUTO struct buffer mark = {0};
+    int st = store_get(s, STORE_MARK, failure, &mark);
+    return st == 0 ? check_mark(s, buffer_slice(&mark), failure) : st;
+}
+
 /* Handles a location that has no STORE_MARK yet. */
 static int begin(struct store *s, bool create, struct failure *failure)
 {
@@ -79,11 +86,16 @@ static int begin(struct store *s, bool create, struct failure *failure)
         return failure_set(failure, ST_NOTFOUND,
                            "%s holds no backups: `torc backup create` makes one.", s->where);
     int st = s->place->ops->is_empty(s->place, failure, &empty);
-    if (st == 0 && !empty)
-        st = failure_set(failure, ST_NOTFOUND,
-                         "%s holds other files: name a new or an empty directory.", s->where);
     mark_text(s, text);
-    return st == 0 ? store_put(s, STORE_MARK, slice_str(text), failure) : st;
+    if (st == 0)
+        st = empty ? store_put_new(s, STORE_MARK, slice_str(text), failure) : ST_EXISTS;
+    if (st != ST_EXISTS)
+        return st;
+    st = read_mark(s, failure); /* another process may have just begun the store */
+    if (st == ST_NOTFOUND)
+        failure_set(failure, st, "%s holds other files: name a new or an empty directory.",
+                    s->where);
+    return st;
 }
 
 /* Checks that a listing is not empty, given that STORE_MARK exists. An S3 store may normalize
@@ -127,7 +139,6 @@ static int put_now(void *ctx, const char *name, struct slice bytes, struct failu
 int store_open(const char *where, const struct store_options *options, struct failure *failure,
                struct store **ret_store)
 {
-    BUFFER_AUTO struct buffer mark = {0};
     struct store_place *place = NULL;
     int st = open_place(where, options, failure, &place);
     if (st < 0)
@@ -142,10 +153,8 @@ int store_open(const char *where, const struct store_options *options, struct fa
     s->options = *options;
     s->options.warn = NULL; /* so that store_open_again() does not warn again */
     s->options.key = s->keyed ? &s->key : NULL;
-    st = store_get(s, STORE_MARK, failure, &mark);
-    if (st == 0)
-        st = check_mark(s, buffer_slice(&mark), failure);
-    else if (st == ST_NOTFOUND)
+    st = read_mark(s, failure);
+    if (st == ST_NOTFOUND)
         st = begin(s, options->create, failure);
     if (st == 0 && options->create)
         st = check_listed(s, failure);
@@ -174,19 +183,30 @@ void store_close(struct store *s)
 
 /* --- objects --- */
 
-int store_put(struct store *s, const char *name, struct slice bytes, struct failure *failure)
+static int put(struct store *s, const char *name, struct slice bytes, bool only_new,
+               struct failure *failure)
 {
     BUFFER_AUTO struct buffer sealed = {0};
     if (is_sealed(s, name)) {
         store_key_seal(&s->key, name, bytes, &sealed);
         bytes = buffer_slice(&sealed);
     }
-    return s->place->ops->put(s->place, name, bytes, failure);
+    return s->place->ops->put(s->place, name, bytes, only_new, failure);
+}
+
+int store_put(struct store *s, const char *name, struct slice bytes, struct failure *failure)
+{
+    return put(s, name, bytes, false, failure);
+}
+
+int store_put_new(struct store *s, const char *name, struct slice bytes, struct failure *failure)
+{
+    return put(s, name, bytes, true, failure);
 }
 
 int store_touch(struct store *s, const char *name, struct failure *failure)
 {
-    return s->place->ops->put(s->place, name, slice_str(""), failure);
+    return s->place->ops->put(s->place, name, slice_str(""), false, failure);
 }
 
 int store_get(struct store *s, const char *name, struct failure *failure, struct buffer *out)

@@ -9,6 +9,8 @@
  *   verified/NAME         that backup was restored and compared
  *   damaged/ID            the next backup stores that page again (backup/backup_page.h)
  *   follows/ID            that cluster may continue these backups (backup/backup_origin.h)
+ *   serials/N-NAME        that backup's place in their order (backup/backup_order.h)
+ *   holds/ID-NAME         that backup is being restored (backup/backup_hold.h)
  *   running/create-ID     a `create` is running (backup/backup_turns.h)
  *   running/prune-ID      a `prune` is running
  *
@@ -29,7 +31,8 @@
 #define STORE_MARK        "torc-backup.json"
 #define BACKUP_PAGES      "pages/"
 #define BACKUP_DAMAGED    "damaged/" /* plus a page id: a note that the page must not be reused */
-#define STORE_PART_ENDING ".part"    /* suffix of a half-written object */
+#define BACKUP_HOLDS      "holds/"
+#define STORE_PART_ENDING ".part" /* suffix of a half-written object */
 
 struct store;
 
@@ -54,6 +57,9 @@ bool store_with_users(const struct store *s);
 void store_close(struct store *s); /* NULL is allowed */
 
 int store_put(struct store *s, const char *name, struct slice bytes, struct failure *failure);
+/* Like store_put(), but returns ST_EXISTS if there is such an object. A store without conditional
+ * writes replaces it instead. */
+int store_put_new(struct store *s, const char *name, struct slice bytes, struct failure *failure);
 /* Creates an object that is only listed, never read. It is empty even in an encrypted store, so a
  * full disk or bucket may still accept it. */
 int store_touch(struct store *s, const char *name, struct failure *failure);

@@ -36,11 +36,27 @@ static int path_of(const struct dir *d, const char *name, char path[PATH_MAX],
 
 /* --- objects --- */
 
+/* A restore is often run by root. The store's owner must still be able to list its hold. */
+static int make_folder(const struct dir *d, const char *path)
+{
+    struct stat root;
+    if (mkdir(path, 0700) < 0)
+        return -1;
+    if (geteuid() != 0 || fstat(d->fd, &root) < 0 || root.st_uid == 0)
+        return 0;
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)!fchown(fd, root.st_uid, root.st_gid); /* some file systems have no owners */
+        close(fd);
+    }
+    return 0;
+}
+
 static int make_folders(const struct dir *d, char *path, struct failure *failure)
 {
     for (char *at = path + strlen(d->root) + 1; (at = strchr(at, '/')) != NULL; at++) {
         *at = '\0';
-        int st = mkdir(path, 0700) < 0 && errno != EEXIST
+        int st = make_folder(d, path) < 0 && errno != EEXIST
                      ? failure_errno(failure, errno, "can't create", path)
                      : 0;
         *at = '/';
@@ -61,7 +77,20 @@ static int write_all(int fd, struct slice bytes)
     return 0;
 }
 
-static int dir_put(struct store_place *p, const char *name, struct slice bytes,
+/* Like rename(), but fails with EEXIST if the file system can tell that `path` exists. */
+static int rename_new(const char *part, const char *path)
+{
+    if (renameat2(AT_FDCWD, part, AT_FDCWD, path, RENAME_NOREPLACE) == 0)
+        return 0;
+    if (errno == EEXIST)
+        return -1;
+    if (link(part, path) < 0) /* NFS has only links, and some FUSE file systems have neither */
+        return errno == EEXIST ? -1 : rename(part, path);
+    unlink(part); /* or else store_clear() removes it */
+    return 0;
+}
+
+static int dir_put(struct store_place *p, const char *name, struct slice bytes, bool only_new,
                    struct failure *failure)
 {
     char path[PATH_MAX], part[PATH_MAX + PART_BYTES];
@@ -81,11 +110,13 @@ static int dir_put(struct store_place *p, const char *name, struct slice bytes,
         err = errno;
     if (close(fd) < 0 && err == 0)
         err = errno;
-    if (err == 0 && rename(part, path) < 0)
+    if (err == 0 && (only_new ? rename_new : rename)(part, path) < 0)
         err = errno;
     if (err == 0)
         return 0;
     unlink(part);
+    if (err == EEXIST && only_new)
+        return failure_set(failure, ST_EXISTS, "%s exists already.", path);
     return failure_errno(failure, err, "can't write", path);
 }
 
@@ -118,6 +149,10 @@ static int dir_remove(struct store_place *p, const char *name, struct failure *f
     int st = path_of((struct dir *)p, name, path, failure);
     if (st == 0 && unlink(path) < 0 && errno != ENOENT)
         st = failure_errno(failure, errno, "can't remove", path);
+    if (st == 0 && strncmp(name, BACKUP_HOLDS, strlen(BACKUP_HOLDS)) == 0) {
+        *strrchr(path, '/') = '\0';
+        rmdir(path); /* if it is empty: a restore leaves the store as it found it */
+    }
     return st;
 }
 

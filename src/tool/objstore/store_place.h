@@ -11,8 +11,8 @@
 struct store_place;
 
 struct store_place_ops {
-    /* Atomically creates or replaces the object. */
-    int (*put)(struct store_place *p, const char *name, struct slice bytes,
+    /* Atomically creates or replaces the object. only_new: see store_put_new(). */
+    int (*put)(struct store_place *p, const char *name, struct slice bytes, bool only_new,
                struct failure *failure);
     /* Appends the object's bytes to *out. Returns ST_NOTFOUND if it does not exist. */
     int (*get)(struct store_place *p, const char *name, struct failure *failure,

@@ -2,7 +2,8 @@
  * multipart fragments. Each upload is verified by the MD5 in the response's ETag. If the ETag is
  * not an MD5, as with AWS KMS keys, the object is read back.
  *
- * No request has a condition such as If-None-Match: not all stores support them. */
+ * Only store_put_new() sends a condition, If-None-Match. If the store refuses that, the request is
+ * repeated without it. Some stores ignore it. */
 #include <openssl/evp.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -107,7 +108,7 @@ static int distrust(struct store_place *p, const char *name, struct failure *fai
                        why.text, s3_where(s3_of(p)), name);
 }
 
-static int s3_put(struct store_place *p, const char *name, struct slice bytes,
+static int s3_put(struct store_place *p, const char *name, struct slice bytes, bool only_new,
                   struct failure *failure)
 {
     BUFFER_AUTO struct buffer there = {0};
@@ -115,14 +116,25 @@ static int s3_put(struct store_place *p, const char *name, struct slice bytes,
     uint8_t md5[S3_MD5_BYTES]; /* unset if the system's crypto policy forbids MD5 */
     bool known = EVP_Digest(bytes.data, bytes.len, md5, NULL, EVP_md5(), NULL) == 1;
     /* An empty object may be a lock. If its PUT were cut off, it could land after its DELETE. */
-    const struct s3_ask ask = {.method = "PUT",
-                               .name = name,
-                               .query = "",
-                               .body = bytes,
-                               .md5 = known ? md5 : NULL,
-                               .tidies = bytes.len == 0};
+    struct s3_ask ask = {.method = "PUT",
+                         .name = name,
+                         .query = "",
+                         .body = bytes,
+                         .md5 = known ? md5 : NULL,
+                         .tidies = bytes.len == 0,
+                         .only_new = only_new};
     int st = s3_call(s3_of(p), &ask, failure, &answer);
+    if (st == ST_UNSUPPORTED && only_new) {
+        ask.only_new = false;
+        st = s3_call(s3_of(p), &ask, failure, &answer);
+    }
     buffer_free(&answer.body);
+    if (st == ST_EXISTS) { /* the object may be from an attempt whose answer was lost */
+        st = s3_get(p, name, failure, &there);
+        if (st == 0 && !slice_equal(buffer_slice(&there), bytes))
+            st = failure_set(failure, ST_EXISTS, "%s/%s exists already.", s3_where(s3_of(p)), name);
+        return st;
+    }
     if (st < 0 || (known && is_md5(answer.etag, md5)))
         return st;
     st = s3_get(p, name, failure, &there);

@@ -173,9 +173,10 @@ class Prune(Step):
         super().check_midway(command)
 
     def done(self, command):
-        """backups.md, "Prune": a backup that is being restored may stay."""
+        """backups.md, "Prune": a backup that is being restored may stay, and so does one whose restore was killed."""
         if self.mistake != BESIDE:
-            check_equal(set(self.doomed) & set(self.store.listed()), set(), "backups left after " + command.said)
+            held = {os.path.basename(path).partition("-")[2] for path in files_in(self.store.path + "/holds")}
+            check_equal(set(self.doomed) & set(self.store.listed()) - held, set(), "backups left after " + command.said)
 
     def finish(self):
         if self.keep == 1 and self.mistake != WRONG_FOLDER:

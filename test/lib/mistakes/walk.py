@@ -38,10 +38,6 @@ PENDING = {
     (nodes.AcceptMovedData, OLDER_COPY): "a follower that starts from an older copy never catches up, and counts as a replica",
     (nodes.StartMember, SNAPSHOT): "back in its own directory, the member can count for safe-to-stop while the cluster log lacks its vote",
     (nodes.EmptyDirectory, WRONG_FOLDER): "a server whose directory was deleted says ok, and acknowledges writes",
-    (backups.Create, SERVER_CLOCK): "a backup from the future stays the latest",
-    (backups.Create, WRONG_SERVER): "a server that was once restored from a store takes it over",
-    (backups.Prune, OWN_CLOCK): "prune with a clock that is ahead removes recent backups",
-    (backups.RollBackAtNight, BESIDE): "prune removes a backup while it is restored",
 }
 
 

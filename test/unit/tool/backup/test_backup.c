@@ -459,6 +459,9 @@ static void test_prune_by_age(void **state)
     put_manifest(now_ms - 15 * day_ms, 1000, names[1]);
     put_manifest(now_ms - 13 * day_ms, 2000, names[2]);
     assert_int_equal(backup_prune(store, keep, &why, &done), 0);
+    assert_int_equal(done.backups, 0); /* this clock may be 13 days ahead */
+    put_manifest(now_ms, 2000, names[2]);
+    assert_int_equal(backup_prune(store, keep, &why, &done), 0);
     assert_int_equal(done.backups, 1);
     assert_int_equal(backup_manifest_get(store, names[0], &why, &m), ST_NOTFOUND);
     assert_int_equal(backup_manifest_get(store, names[1], &why, &m), 0);
@@ -585,7 +588,7 @@ static void test_prune_young_points(void **state)
     struct backup_pruned done;
     put_manifest(now_ms - 16 * day_ms, 0, names[0]);
     put_manifest(now_ms - 15 * day_ms, 1000, names[1]);
-    put_manifest(now_ms - 11 * day_ms, 2000, names[2]);
+    put_manifest(now_ms, 2000, names[2]);
     backup_manifest_name(now_ms - 12 * day_ms, moment);
     snprintf(object, sizeof(object), "points/%s/%.15s.000Z", names[0], moment);
     put_point(object, "");
@@ -691,8 +694,8 @@ static struct backup_page put_small(const char *object, const char *rows)
 /* A damage note is pruned together with its page, not earlier. */
 static void test_prune_notes(void **state)
 {
-    const struct backup_page pages[] = {put_small("backups/a", "old"),
-                                        put_small("backups/b", "new")};
+    const struct backup_page pages[] = {put_small("backups/20200101T000000Z", "old"),
+                                        put_small("backups/20200102T000000Z", "new")};
     char notes[2][80];
     struct backup_pruned done;
     for (unsigned i = 0; i < 2; i++) {
