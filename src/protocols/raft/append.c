@@ -2,9 +2,15 @@
  *
  * Entries up to commit are the leader's too (leader completeness, 3.6.3), so they are never cut,
  * whatever a message says. An answer names only what is durable; while it is not, the answer is
- * owed and goes out with RAFT_PERSISTED. */
+ * owed and goes out with RAFT_PERSISTED.
+ *
+ * A heartbeat names only entries that this replica has acknowledged. A replica that started from an
+ * older copy may lack them, and then refuses the heartbeat as it would an append. */
 #include "base/planted.h"
 #include "raft/raft_private.h"
+
+/* Above appends_inflight_max, so that a leader that merely hears no refusals does not reach it. */
+#define REFUSING_BEATS_MAX 100
 
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
@@ -69,19 +75,19 @@ static bool append_possible(const struct raft_message *m)
     return st == ST_NOTFOUND && index == a->prev_index + a->entries.count;
 }
 
-static void refuse(struct raft *r, const struct raft_message *m)
+static void refuse(struct raft *r, uint64_t prev, uint64_t prev_term)
 {
     /* All of the conflicting terms at once (3.5): nothing above this can be equal. */
-    uint64_t prev = m->append.prev_index;
-    uint64_t hint = raft_log_find(r, min_u64(prev, r->log.last_index), m->append.prev_term);
+    uint64_t hint = raft_log_find(r, min_u64(prev, r->log.last_index), prev_term);
     if (hint < r->commit)
         hint = r->commit;
-    struct raft_message answer = raft_message_to(r, m->from, MESSAGE_APPEND_RESULT);
+    struct raft_message answer = raft_message_to(r, r->leader, MESSAGE_APPEND_RESULT);
     answer.append_result.index = hint;
     answer.append_result.hint_term = raft_log_term(r, hint);
     answer.append_result.prev_index = prev;
     answer.append_result.round = r->leader_round;
-    raft_send(r, raft_node_of(r, m->from), &answer);
+    raft_send(r, raft_node_of(r, r->leader), &answer);
+    r->refused = true;
 }
 
 void raft_append_answer(struct raft *r)
@@ -201,9 +207,10 @@ bool raft_recv_append(struct raft *r, const struct raft_message *m)
     if (a->prev_index > r->log.last_index ||
         (a->prev_index >= r->commit && raft_log_term(r, a->prev_index) != a->prev_term)) {
         judge_fresh(r, a->round, a->commit);
-        refuse(r, m);
+        refuse(r, a->prev_index, a->prev_term);
         return true;
     }
+    r->refusing_beats = 0;
     if (PLANTED(append_acked_unmatched)) {
         r->matched = r->log.last_index;
         raft_append_answer(r);
@@ -229,22 +236,49 @@ bool raft_recv_append(struct raft *r, const struct raft_message *m)
     return true;
 }
 
+/* Whether the log is known to equal the leader's up to `index`. An entry of the leader's term
+ * proves that (3.5). */
+static bool matches(const struct raft *r, uint64_t index)
+{
+    if (index > r->log.last_index)
+        return false;
+    return index <= r->commit || index <= r->matched || raft_log_term(r, index) == r->term ||
+           PLANTED(heartbeat_commit_uncapped);
+}
+
+/* A leader of 0.6.0 or earlier never sends an acknowledged entry again. A later term ends its
+ * leadership, and the next leader assumes nothing about this log. */
+static void end_term_if_ignored(struct raft *r)
+{
+    r->refusing_beats += r->refused;
+    r->refused = false;
+    if (r->refusing_beats < REFUSING_BEATS_MAX || raft_log_full(r) || PLANTED(older_copy_ignored))
+        return;
+    raft_follow(r, r->term + 1, 0);
+}
+
 bool raft_recv_heartbeat(struct raft *r, const struct raft_message *m)
 {
+    const struct message_heartbeat *h = &m->heartbeat;
     bool current;
-    if (m->heartbeat.commit > RAFT_INDEX_MAX || !raft_leader_heard(r, m, &current))
+    if (h->commit > RAFT_INDEX_MAX || !raft_leader_heard(r, m, &current))
         return false;
     if (!current)
         return true;
-    if (!r->installing) {
-        if (m->heartbeat.commit > r->log.last_index)
-            return false; /* the leader names only what was durable here */
-        raft_commit_to(r, m->heartbeat.commit);
+    if (h->round > r->leader_round)
+        r->leader_round = h->round;
+    if (r->installing || matches(r, h->commit)) {
+        if (!r->installing)
+            raft_commit_to(r, h->commit);
+        judge_fresh(r, h->round, h->commit);
+        raft_promise_answer(r, m);
+    } else {
+        if (h->commit > r->leader_commit)
+            r->leader_commit = h->commit;
+        r->fresh = false;
+        refuse(r, h->commit, m->term);
     }
-    if (m->heartbeat.round > r->leader_round)
-        r->leader_round = m->heartbeat.round;
-    judge_fresh(r, m->heartbeat.round, m->heartbeat.commit);
-    raft_promise_answer(r, m);
+    end_term_if_ignored(r);
     raft_log_rest(r);
     return true;
 }

@@ -14,6 +14,8 @@
  * - After a restart raft_create() gets exactly what was durable or later than it, and a replica
  *   whose disk may have lost something comes back under a new id. It then grants no vote for
  *   election_ms, or for its stored promise if that is longer: a lease may still rest on it.
+ *   A replica that returns from an older copy under its id catches up all the same, but until then
+ *   its vote may elect a leader that lacks entries which it had acknowledged.
  * - election_ms is the same at all replicas of a group, and never changes. leader_timeout_ms,
  *   promise_ms and heartbeat_ms may differ between replicas and change at any time (RAFT_LIMITS).
  * - Entries above RAFT_COMMIT are not applied; those up to it are, in order, once.

@@ -150,7 +150,9 @@ struct raft {
         promise_ms; /* as stored: no promise that is still running ends later than this from now */
     uint16_t past_count, past_cap;
     uint16_t unsynced_count, unsynced_cap;
-    uint16_t held_count, held_cap;
+    uint8_t held_count, held_cap;
+    bool refused;           /* a message was refused since the last heartbeat */
+    uint8_t refusing_beats; /* heartbeats that found `refused` set, since an append was accepted */
     uint16_t votes;         /* bits: places in the configuration */
     uint16_t vote_began_ms; /* when this candidature began, modulo 65536 */
     const struct raft_limits *limits;

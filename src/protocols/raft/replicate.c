@@ -4,7 +4,8 @@
  * A follower's place is found with one append at a time (PROBE); from then on appends are sent
  * ahead (REPLICATE) until one is refused. What is lost shows by a refusal of what came after it,
  * or, when nothing came, by an empty append that a heartbeat's answer calls forth. A follower whose
- * place is compacted away gets a snapshot.
+ * place is compacted away gets a snapshot. A follower that has lost acknowledged entries, because
+ * it started from an older copy, is probed again as if nothing were known of it.
  *
  * These three states, the window of appends in flight and the rules for refusals are the design of
  * etcd's raft library. The dissertation leaves them open. */
@@ -257,6 +258,8 @@ uint64_t raft_next_beat_us(const struct raft *r)
 
 void raft_heartbeats(struct raft *r)
 {
+    uint64_t timeout_us = raft_ms(raft_leader_timeout_ms(r)), before_us = r->round;
+    bool asks_silent = r->now_us / timeout_us > before_us / timeout_us; /* once in each timeout */
     r->round = r->now_us > r->round ? r->now_us : r->round + 1;
     r->heartbeat_us = raft_next_beat_us(r);
     bool doubts = in_doubt(r);
@@ -271,6 +274,11 @@ void raft_heartbeats(struct raft *r)
             m.heartbeat.commit = r->commit;
         m.heartbeat.round = r->round;
         raft_send_now(r, raft_node_of(r, p->id), &m);
+        /* A follower of 0.6.0 or earlier drops a heartbeat that names an entry which it has lost.
+         * It does refuse an append. */
+        if (asks_silent && m.heartbeat.commit != 0 && before_us > p->heard_us + timeout_us &&
+            p->state != PEER_SNAPSHOT)
+            append_send(r, p, true);
     }
 }
 
@@ -360,13 +368,26 @@ int raft_on_propose(struct raft *r, const struct slice *data, unsigned count)
 
 /* --- answers --- */
 
+/* Whether the round began after `match` last rose. An answer that names it was then sent after all
+ * acknowledgements that `match` rests on. */
+static bool round_follows_match(const struct raft *r, const struct raft_peer *p, uint64_t round)
+{
+    return r->now_us / 1000 - round / 1000 < (uint32_t)(now_ms(r) - p->moved_ms);
+}
+
 static void refused(struct raft *r, struct raft_peer *p, const struct message_append_result *a)
 {
-    if (a->prev_index <= p->match)
+    bool lost = a->prev_index <= p->match;
+    if (lost &&
+        (p->match == 0 || !round_follows_match(r, p, a->round) || PLANTED(older_copy_ignored)))
         return; /* late: more than that is known to be there */
-    if (p->state == PEER_REPLICATE) {
+    if (lost) {
+        p->match = 0;
+        p->level = false;
+    }
+    if (!lost && p->state == PEER_REPLICATE) {
         raft_peer_probe(r, p, p->match + 1);
-    } else if (p->state == PEER_PROBE && a->prev_index == p->next - 1) {
+    } else if (lost || (p->state == PEER_PROBE && a->prev_index == p->next - 1)) {
         /* Whole terms are skipped (3.5): below the follower's hint, and where our term is not
          * above its term there. */
         uint64_t meet = a->index;

@@ -796,8 +796,8 @@ static void test_dropped(void **state)
     bad[4].term = 0;
     bad[5].term = RAFT_INDEX_MAX + 1;
     bad[6].code = 99;
-    bad[7].from = 3;              /* another leader in the term */
-    bad[8].heartbeat.commit = 99; /* beyond its log */
+    bad[7].from = 3; /* another leader in the term */
+    bad[8].heartbeat.commit = RAFT_INDEX_MAX + 1;
     for (unsigned i = 0; i < ARRAY_SIZE(bad); i++) {
         step(c, 2, (struct raft_event){.type = RAFT_MESSAGE, .message = &bad[i]});
         assert_int_equal(status(c, 2).dropped, i + 1);
