@@ -18,7 +18,7 @@ import crashes
 import names
 from mistakes import backups, checks, data, nodes, planted
 from mistakes.site import Site
-from mistakes.step import BESIDE, NODE_DOWN, OLDER_COPY, OWN_CLOCK, SERVER_CLOCK, SNAPSHOT, WRONG_FOLDER, WRONG_SERVER, Step
+from mistakes.step import BESIDE, NODE_DOWN, OWN_CLOCK, SERVER_CLOCK, WRONG_FOLDER, WRONG_SERVER, Step
 from report import Failure
 
 STEPS = data.STEPS + backups.STEPS + nodes.STEPS
@@ -35,8 +35,6 @@ WITHOUT_STEP = {
 PENDING = {
     (nodes.Bootstrap, NODE_DOWN): "nodes without `expect` form a second cluster while the first three wait for each other",
     (nodes.StartScratch, WRONG_SERVER): "the cluster takes in an empty server at a dead member's address",
-    (nodes.AcceptMovedData, OLDER_COPY): "a follower that starts from an older copy never catches up, and counts as a replica",
-    (nodes.StartMember, SNAPSHOT): "back in its own directory, the member can count for safe-to-stop while the cluster log lacks its vote",
     (nodes.EmptyDirectory, WRONG_FOLDER): "a server whose directory was deleted says ok, and acknowledges writes",
 }
 

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/state/cluster_private.h"
@@ -73,6 +74,7 @@ int cluster_create(const struct cluster_options *options, struct cluster **ret_c
     c->group = node->partitions;
     c->id = options->cluster;
     c->trust = c->id != 0 ? CLUSTER_STARTING : CLUSTER_CONFIRMED;
+    c->unverified = c->id != 0 && !PLANTED(started_counts_at_once);
     c->joins = options->join;
     c->founding = options->founding;
     c->clock_ok = true;
@@ -184,6 +186,8 @@ static enum cluster_bar bar_of(const struct cluster *c, const struct cluster_sta
 
 static void view_peers(const struct cluster *c, struct cluster_view *v)
 {
+    uint64_t epoch;
+    const struct ring_set *voters = cluster_state_voters(v->state, &epoch);
     v->peer_count = c->known_count;
     v->peers = mem_alloc((c->known_count + 1) * sizeof(*v->peers));
     for (unsigned i = 0; i < c->known_count; i++) {
@@ -193,6 +197,12 @@ static void view_peers(const struct cluster *c, struct cluster_view *v)
         v->peers[i].slow = v->peers[i].node == v->self
                                ? c->slow
                                : c->known[i].meta.slow && cluster_known_there(&c->known[i]);
+        v->peers[i].unverified =
+            v->peers[i].node == v->self ? c->unverified : c->known[i].meta.unverified;
+        const struct cluster_idle_vote *vote =
+            cluster_votes_idle(c, ring_set_replica(voters, v->peers[i].node));
+        v->peers[i].vote_idle = vote != NULL;
+        v->peers[i].vote_stuck = vote != NULL && vote->lasts;
         v->disk_short |= v->peers[i].disk_short && v->peers[i].node != v->self;
     }
 }
@@ -391,7 +401,9 @@ void cluster_turn(struct cluster *c)
     publish_turn(c); /* before it is acted upon */
     cluster_birth_turn(c);
     cluster_drive_turn(c);
+    cluster_votes_turn(c);
     cluster_trust_turn(c);
+    cluster_verify_turn(c);
     cluster_asks_turn(c);
     cluster_pull_turn(c);
     cluster_spread_turn(c);

@@ -107,8 +107,9 @@ static void replica_turn(struct cluster *c)
         c->unnamed_us = c->shard->now_us;
     /* Without the log's word it may still be needed for a majority. Who was removed is not: that
      * waits for the log's configuration (drive()). */
+    const struct cluster_idle_vote *next = cluster_votes_idle(c, own);
     bool released =
-        status.state != GROUP_RUNNING || c->view->removed ||
+        status.state != GROUP_RUNNING || c->view->removed || (next != NULL && next->replaces) ||
         (raft_config_find(group_config(g), status.id) == NULL && status.raft.config_committed);
     /* A leader that still talks to it still counts on it. */
     if (!released && raft_heard_us(group_raft(g)) > c->unnamed_us)

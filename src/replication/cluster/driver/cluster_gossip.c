@@ -17,7 +17,8 @@
  *
  * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it. Older builds
  * ignore this byte, and treat the node as one whose disk hangs, which has the same effects.
- * 4 its disk is short, and has a reserve left for moves. 16 it is slow (cluster_slow.h). */
+ * 4 its disk is short, and has a reserve left for moves. 16 it is slow (cluster_slow.h).
+ * 128 its replicas are not verified since it started (cluster_verify.c). */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -46,6 +47,7 @@
 #define MORE_RESERVE      4
 #define MORE_ETCD_HOST    8
 #define MORE_SLOW         16
+#define MORE_UNVERIFIED   128
 #define MORE_BYTES        3 /* flags and port */
 
 _Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + CLUSTER_FOUNDING_TIMED_BYTES <=
@@ -107,7 +109,7 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     bool is_short = node_disk_short(c->shard->node);
     uint8_t more = (node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0) |
                    (is_short && node_has_reserve(c->shard->node) ? MORE_RESERVE : 0) |
-                   (c->slow ? MORE_SLOW : 0);
+                   (c->slow ? MORE_SLOW : 0) | (c->unverified ? MORE_UNVERIFIED : 0);
     buffer_append_u8(out, META_FORMAT);
     buffer_append_u8(out, (c->joins ? META_JOINS : 0) | (c->has_data ? META_DATA : 0) |
                               (draining ? META_DRAINING : 0) | (c->looked ? META_LOOKED : 0) |
@@ -182,6 +184,7 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
     m.unwritable = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNWRITABLE) != 0;
     m.has_reserve = m.cluster != 0 && rest > 0 && (at[0] & MORE_RESERVE) != 0;
     m.slow = m.cluster != 0 && rest > 0 && (at[0] & MORE_SLOW) != 0;
+    m.unverified = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNVERIFIED) != 0;
     m.etcd_port = m.cluster != 0 && rest >= MORE_BYTES ? bytes_get_u16(at + 1) : 0;
     m.token_key.present = m.etcd_port != 0 && (at[0] & MORE_TOKEN_KEY) != 0 &&
                           rest >= MORE_BYTES + CLUSTER_TOKEN_KEY_BYTES;

@@ -11,6 +11,8 @@
  *   cluster_spread.c   whether the others have a state
  *   cluster_trust.c    whether this node's state is current
  *   cluster_drive.c    what the log's leader proposes; the log's own replicas
+ *   cluster_votes.c    which of the log's voters do not work
+ *   cluster_verify.c   whether this node's replicas work, after a start
  *   cluster_sizes.c    how large partitions are, and how far moves
  *   cluster_slow.c     whether this node is slow
  *   cluster_lags.c     what replicas of quorum keyspaces lack
@@ -52,6 +54,7 @@ enum cluster_phase {
 struct cluster_meta {
     bool joins, draining, disk_short, has_reserve, disk_hung, unwritable, clients_here, cut, slow;
     bool has_data, looked; /* looked: it knows, since it sees others */
+    bool unverified;
     uint8_t expect;
     uint64_t cluster;
     uint64_t seen, promised; /* hashes of sets of founders; 0: none */
@@ -82,6 +85,17 @@ struct cluster_sought { /* an address that a JOIN named, or that its name has */
 
 struct cluster_refused { /* asked to be added, and can't be */
     uint64_t node, until_us;
+};
+
+struct cluster_votes { /* cluster_votes.c */
+    struct cluster_idle_vote {
+        uint64_t replica, since_us;
+        bool replaces; /* the log has committed that it needs no other replica on that node */
+        bool lasts;
+    } idle[CLUSTER_VOTERS_MAX];
+    unsigned count;
+    uint64_t reported_us;
+    uint64_t commits[2], sampled_us; /* the log's commit index at two samples, the older first */
 };
 
 struct cluster_inbound { /* a command that another node sent */
@@ -193,6 +207,11 @@ struct cluster {
         uint64_t epoch;     /* of its answer; 0: none */
     } probe;
 
+    /* whether replicas work */
+    struct cluster_votes votes;
+    bool unverified;
+    uint64_t unverified_until_us;
+
     /* commands for the log */
     struct list_head waiting; /* struct cluster_proposal */
     struct list_head inbound; /* struct cluster_inbound */
@@ -233,6 +252,7 @@ struct cluster_shard {
     struct shard *shard;
     struct env_timer timer;
     bool changed, soon, draining;
+    bool verified;         /* atomic; cluster_verify.c */
     unsigned coming, seen; /* moves that bring this node a replica: last time, so far */
     uint64_t next_us, lead_us;
     struct cluster_leads *leads; /* cluster_lead.c's; NULL: nothing was looked at yet */
@@ -348,6 +368,18 @@ void cluster_spread_turn(struct cluster *c);
 /* --- cluster_trust.c --- */
 
 void cluster_trust_turn(struct cluster *c);
+
+/* --- cluster_votes.c --- */
+
+void cluster_votes_turn(struct cluster *c);
+void cluster_votes_heard(struct cluster *c, struct slice body); /* any body of CLUSTER_SIZES */
+/* Returns NULL unless the log's leader reports that this replica's vote does not work. */
+const struct cluster_idle_vote *cluster_votes_idle(const struct cluster *c, uint64_t replica);
+
+/* --- cluster_verify.c --- */
+
+void cluster_verify_look(struct cluster_shard *cs);
+void cluster_verify_turn(struct cluster *c);
 
 /* --- cluster_sizes.c --- */
 

@@ -537,6 +537,7 @@ void cluster_shard_turn(struct cluster_shard *cs)
     if (!cs->changed && s->now_us < cs->next_us)
         return;
     cluster_slow_sample(cs);
+    cluster_verify_look(cs);
     if (cs->soon || !groups_idle(s->node->groups[s->id]) || node_disk_failed(s->node) ||
         node_disk_short(s->node))
         cs->active_us = s->now_us;

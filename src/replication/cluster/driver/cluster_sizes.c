@@ -512,6 +512,7 @@ void cluster_sizes_heard(struct cluster *c, uint64_t from, struct slice body)
     if (cluster_state_member(cluster_newest(c), from) == NULL)
         return;
     recovery_notes_decode(node->recovery_notes, from, c->shard->now_us, body);
+    cluster_votes_heard(c, body);
     sizes_hear(node, body, false, c->shard->now_us);
     cluster_size_copies_send(c->shard, from, body);
     if (body.len < 1 || body.data[0] != FORMAT)

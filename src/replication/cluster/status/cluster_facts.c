@@ -2,10 +2,12 @@
  * have a majority and a leader. Declared in cluster_health.h. */
 #include <stdlib.h>
 
+#include "cluster/state/cluster_private.h"
 #include "cluster/status/cluster_health.h"
 #include "cluster/view/cluster_look.h"
 #include "group/groups.h"
 #include "group/quorums.h"
+#include "ring/slot.h"
 
 #define CLOCK_FAR_MS 10000
 
@@ -105,14 +107,38 @@ bool cluster_row_joint(const struct ring_row *row)
     return row->stage == RING_JOINT || row->stage == RING_READ_NEW;
 }
 
-/* A joint stage needs majorities of both sets. If `without` is a working node, doubtful replicas
- * don't count, because reads must also survive its stop. */
+bool cluster_unverified(struct env *links, const struct cluster_peer *peer)
+{
+    if (peer == NULL || peer->unverified)
+        return peer != NULL;
+    return links != NULL && links->ops->link_boot != NULL &&
+           links->ops->link_boot(links, peer->node) > peer->boot; /* gossip is behind */
+}
+
+/* Returns a bit mask of the replicas on nodes that have just started. With `votes`, adds the voters
+ * of the cluster log whose votes don't work. */
+static uint64_t unverified(const struct cluster_facts *f, const struct ring_set *set, bool votes)
+{
+    uint64_t bits = 0;
+    for (unsigned i = 0; i < set->count; i++) {
+        const struct cluster_peer *peer = cluster_view_peer(f->view, set->list[i].node);
+        bool idle = votes && peer != NULL && peer->vote_idle;
+        bits |= (uint64_t)(idle || cluster_unverified(f->links, peer)) << i;
+    }
+    return bits;
+}
+
+/* A joint stage needs majorities of both sets. If `without` is a working node, only replicas that
+ * are known to work count. Doubtful ones don't, because reads must also survive its stop. */
 static bool row_stands(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
                        uint64_t without, bool roomy)
 {
     bool joint = cluster_row_joint(row);
-    uint64_t late = cluster_late_owners(f, place) | refusing(f, place, &row->owners) |
-                    (cluster_acks(f, without) ? cluster_doubtful(f, place) : 0);
+    uint64_t late = cluster_late_owners(f, place) | refusing(f, place, &row->owners);
+    if (cluster_acks(f, without))
+        late |= cluster_view_quorum(f->view, place)
+                    ? cluster_doubtful(f, place)
+                    : unverified(f, &row->owners, false) | cluster_lost_owners(f, place, row);
     for (unsigned i = 0; row->stage == RING_REBUILD && i < row->owners.count; i++) {
         if (row->owners.list[i].node == without || !cluster_acks(f, row->owners.list[i].node))
             return false; /* a rebuild waits for every survivor */
@@ -136,7 +162,9 @@ bool cluster_row_grows(const struct cluster_facts *f, unsigned place, const stru
 bool cluster_log_acks(const struct cluster_facts *f, uint64_t without)
 {
     uint64_t epoch;
-    return set_stands(f, cluster_state_voters(f->view->state, &epoch), 0, without, false);
+    const struct ring_set *voters = cluster_state_voters(f->view->state, &epoch);
+    uint64_t idle = cluster_acks(f, without) ? unverified(f, voters, true) : 0;
+    return set_stands(f, voters, idle, without, false);
 }
 
 bool cluster_unlinked(const struct cluster_facts *f, uint64_t node)
@@ -199,6 +227,23 @@ static bool is_relearning(const struct ring_row *row, uint64_t node)
         }
     }
     return false;
+}
+
+uint64_t cluster_lost_owners(const struct cluster_facts *f, unsigned place,
+                             const struct ring_row *row)
+{
+    uint64_t bits = 0;
+    for (unsigned i = 0; i < row->owners.count && !cluster_view_quorum(f->view, place); i++) {
+        const struct ring_replica *r = &row->owners.list[i];
+        /* A replica from before a change of the directory works again if that one is put back. */
+        bool gone =
+            is_leaderless(f, &f->node->parts[place], i, r->node == f->view->self) &&
+            cluster_replica_lost(f->view->state, slot_place_layer(place, f->node->partitions), r);
+        bool replaced = (row->stage == RING_LEARN || row->stage == RING_JOINT) &&
+                        ring_set_replica(&row->other, r->node) > r->id;
+        bits |= (uint64_t)(gone || replaced) << i;
+    }
+    return bits;
 }
 
 bool cluster_row_led(const struct cluster_facts *f, unsigned place, const struct ring_row *row)

@@ -71,11 +71,12 @@ static void count_row(const struct cluster_facts *f, unsigned layer, unsigned pl
     if (row == NULL)
         return;
     bool lives = cluster_row_acks(f, place, row, 0), led = !lives || cluster_row_led(f, place, row);
+    uint64_t lacking = cluster_late_owners(f, place) | cluster_lost_owners(f, place, row);
     unsigned able = 0, late = 0;
     for (unsigned i = 0; i < row->owners.count; i++) {
         bool acks = cluster_acks(f, row->owners.list[i].node);
         able += acks;
-        late += acks && (cluster_late_owners(f, place) >> i & 1) != 0;
+        late += acks && (lacking >> i & 1) != 0;
     }
     t->placed++;
     t->moving += row->stage != RING_SETTLED;
@@ -508,6 +509,23 @@ static void judge_etcd(const struct cluster_facts *f, struct cluster_health *h)
                "the etcd store was deleted: restore a backup, or run torc etcd init");
 }
 
+/* Most faults also keep replicas from being verified, so this is only said when nothing else is. */
+static void judge_unverified(const struct cluster_view *view, struct env *links,
+                             struct cluster_health *h)
+{
+    for (unsigned i = 0; i < view->peer_count && h->reason_count == 0; i++) {
+        const struct cluster_peer *peer = &view->peers[i];
+        if (cluster_state_member(view->state, peer->node) == NULL)
+            continue;
+        if (cluster_unverified(links, peer))
+            add_reason(h, "degraded", "node %s has just started, and its replicas do not count yet",
+                       cluster_look_name(view, peer->node));
+        else if (peer->vote_stuck)
+            add_reason(h, "degraded", "the vote of node %s in the cluster log does not work yet",
+                       cluster_look_name(view, peer->node));
+    }
+}
+
 /* Returns false if this node is not a member or is being removed. Its view of the other nodes is
  * then meaningless. */
 static bool judge_membership(const struct cluster_view *view, struct cluster_health *h)
@@ -547,6 +565,8 @@ void cluster_health(const struct cluster_facts *f, struct env *links,
     judge_etcd(f, ret_health);
     judge_certificate_files(f, ret_health);
     judge_stalls(f, ret_health);
+    if (!alone)
+        judge_unverified(f->view, links, ret_health);
     if (ret_health->reasons_omitted > 0)
         snprintf(ret_health->reasons[ret_health->reason_count++], CLUSTER_REASON_BYTES,
                  "and %u more %s", COUNTED(ret_health->reasons_omitted, "reason", "reasons"));

@@ -8,7 +8,8 @@
  *
  * Gossip takes seconds to detect a failure, but the links to a dead process close at once. So fault
  * tolerance also discounts members without a link. Health uses gossip only, so a reconnect does not
- * change it.
+ * change it. Fault tolerance also discounts replicas that are lost, those of a node that has just
+ * started, and votes that don't work in the cluster log.
  *
  *   ok        everything is served, and there is no fault
  *   degraded  everything is served, but there is a fault
@@ -64,6 +65,11 @@ bool cluster_unlinked(const struct cluster_facts *f, uint64_t node);
 /* Returns a bit mask, by owner index, of replicas that must catch up before they can
  * acknowledge. */
 uint64_t cluster_late_owners(const struct cluster_facts *f, unsigned place);
+/* The same of Raft replicas that their nodes no longer have, until new ones have replaced them. */
+uint64_t cluster_lost_owners(const struct cluster_facts *f, unsigned place,
+                             const struct ring_row *row);
+/* Whether the node has restarted, and its replicas are not known to work yet. Both may be NULL. */
+bool cluster_unverified(struct env *links, const struct cluster_peer *peer);
 /* Returns a bit mask, by owner index, of doubtful quorum replicas: those that may have lost
  * acknowledged writes. They accept new writes, but take no part in reads of several replicas. */
 uint64_t cluster_doubtful(const struct cluster_facts *f, unsigned place);

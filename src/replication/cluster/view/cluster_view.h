@@ -71,6 +71,9 @@ struct cluster_peer {
     bool unwritable;   /* disk_hung is set because its store is damaged: node_unwritable() */
     bool cut;          /* it does not hear some node that is there: their link is broken */
     bool unlinked;     /* that is so of this node and it */
+    bool unverified;   /* has just started, and may lack writes: cluster/driver/cluster_verify.c */
+    bool vote_idle;    /* its vote in the cluster log does not work now: cluster_votes.c there */
+    bool vote_stuck;   /* ... and has not for seconds */
     bool clients_here; /* it listens to clients of its own machine only, at 127.0.0.1 */
     uint8_t bar;       /* enum cluster_bar */
     uint64_t sought;   /* the JOIN that named its address; 0: none, or several */

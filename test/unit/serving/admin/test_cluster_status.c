@@ -433,6 +433,36 @@ static void test_late_replica(void **state)
     expect_in("CLUSTER STATUS", "1 partition has no majority of replicas, in keyspace 0");
 }
 
+/* Gives n2 these flags in the view of each shard. */
+static void flag_second(struct cluster_peer flags)
+{
+    for (unsigned i = 0; i < node->count; i++) {
+        struct cluster_peer *peer = &node->shards[i].shard->view->peers[0];
+        peer->unverified = flags.unverified;
+        peer->vote_idle = flags.vote_idle;
+        peer->vote_stuck = flags.vote_stuck;
+    }
+}
+
+static void test_unverified_node(void **state)
+{
+    flag_second((struct cluster_peer){.unverified = true});
+    expect_in("CLUSTER STATUS", "$8\r\ndegraded\r\n$7\r\nreasons\r\n*1\r\n$59\r\n"
+                                "node n2 has just started, and its replicas do not count yet\r\n");
+    fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\n", "+OK\r\n");
+    expect_in("CLUSTER SAFE-TO-STOP n3", "-NOTSAFE without node n3, ");
+}
+
+static void test_idle_vote(void **state)
+{
+    flag_second((struct cluster_peer){.vote_idle = true});
+    expect_in("CLUSTER STATUS", "$6\r\nhealth\r\n$2\r\nok\r\n");
+    fake_expect(client, "CLUSTER SAFE-TO-STOP n2\r\nCLUSTER SAFE-TO-STOP n3\r\n",
+                "+OK\r\n-NOTSAFE without node n3 the cluster log has no majority\r\n");
+    flag_second((struct cluster_peer){.vote_idle = true, .vote_stuck = true});
+    expect_in("CLUSTER STATUS", "the vote of node n2 in the cluster log does not work yet");
+}
+
 /* With all owners up, a partition counts as leaderless only after a delay, and only if too few
  * owners know a leader. */
 static void test_leaderless(void **state)
@@ -648,6 +678,8 @@ int main(void)
         THREE(test_acceptloss),
         THREE(test_leaders_not_found_yet),
         THREE(test_late_replica),
+        THREE(test_unverified_node),
+        THREE(test_idle_vote),
         THREE(test_leaderless),
         THREE(test_moves),
         THREE(test_safe_to_stop),
