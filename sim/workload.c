@@ -16,6 +16,7 @@
 #include "sim/cluster/reshard_workload.h"
 #include "sim/cluster/slow_clients_workload.h"
 #include "sim/cluster/starved_workload.h"
+#include "sim/cluster/stops_workload.h"
 #include "sim/cluster/suspects_workload.h"
 #include "sim/cluster/tracking_workload.h"
 #include "sim/raft/raft_workload.h"
@@ -56,6 +57,7 @@ const struct workload *const workloads[] = {
     &workload_starved,
     &workload_suspects,
     &workload_narrow,
+    &workload_stops,
     &workload_slow_clients,
     NULL,
 };

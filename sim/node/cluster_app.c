@@ -173,6 +173,7 @@ static int make_cluster(struct cluster_host *h)
         .founding = s->founding[id],
         .join = s->join[id],
         .probes = s->probes,
+        .sizes_us = s->sizes_us,
         .promise = buffer_slice(&s->promised[id]),
     };
     if (world_reshards(s->world)) /* so that several founders begin with homes, too */
@@ -209,6 +210,7 @@ static int make_groups(struct cluster_host *h, struct cluster_part *part)
         st = machine_create(part->shard, &part->commands);
     if (st != 0)
         return st;
+    uint64_t birth = h->sim->birth[process_id(h->p)];
     struct groups_options options = {
         .of = &cluster_of_groups,
         .shard = part->shard,
@@ -219,7 +221,7 @@ static int make_groups(struct cluster_host *h, struct cluster_part *part)
         .ctx = part,
         .cluster = h->sim->cluster[process_id(h->p)],
         .node = process_id(h->p),
-        .birth = process_birth(h->p),
+        .birth = birth != 0 ? birth : process_birth(h->p),
         .limits = limits,
         .log_keep_bytes = h->sim->log_keep_bytes,
         .log_pool_bytes = h->sim->log_bytes_max / 4,

@@ -91,6 +91,7 @@ struct cluster_sim {
     uint64_t log_bytes_max;  /* that setting, with all that follows it; 0: the log is cut early */
     uint64_t uncommitted_bytes_max; /* of Raft's limits; 0: more than clients write */
     uint64_t cache_bytes;           /* of each shard; 0: enough for all rows */
+    uint64_t sizes_us;              /* of cluster_options; 0: nodes send no reports */
     bool heals;                     /* tiers have a tier_damage (sim/world/tier.h) */
     bool probes;                    /* nodes look for a slow one, as in torcd */
     bool tiny_nodes;                /* the setting debug-tiny-nodes */
@@ -120,6 +121,7 @@ struct cluster_sim {
     } past[CLUSTER_SIM_PARTITIONS];
     /* durable, of each node */
     uint64_t cluster[CLUSTER_SIM_NODES + 1];
+    uint64_t birth[CLUSTER_SIM_NODES + 1]; /* of its directory; 0: process_birth() */
     struct buffer promised[CLUSTER_SIM_NODES + 1];
     unsigned expect[CLUSTER_SIM_NODES + 1]; /* its settings */
     struct cluster_founding founding[CLUSTER_SIM_NODES + 1];
