@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "sim/cluster/bootstrap_workload.h"
 #include "sim/cluster/busy_workload.h"
 #include "sim/cluster/cluster_workload.h"
 #include "sim/cluster/drills.h"
@@ -29,6 +30,7 @@ const struct workload *const workloads[] = {
     &workload_canary,
     &workload_raft,
     &workload_cluster,
+    &workload_bootstrap,
     &workload_scrub,
     &workload_backup,
     &workload_lives,
@@ -59,6 +61,7 @@ const struct workload *const workloads[] = {
     &workload_narrow,
     &workload_stops,
     &workload_slow_clients,
+    /* the end */
     NULL,
 };
 

@@ -126,10 +126,13 @@ struct cluster_sim {
     unsigned expect[CLUSTER_SIM_NODES + 1]; /* its settings */
     struct cluster_founding founding[CLUSTER_SIM_NODES + 1];
     bool join[CLUSTER_SIM_NODES + 1];
+    unsigned join_list[CLUSTER_SIM_NODES + 1];   /* the nodes that its `join` names, a bit each */
     uint64_t unannounced[CLUSTER_SIM_NODES + 1]; /* features that it hides, as an older build */
     bool views_held[CLUSTER_SIM_NODES + 1];      /* its shards get no newer view meanwhile */
     /* gossip */
     bool in[CLUSTER_SIM_NODES + 1]; /* hears and is heard */
+    bool unmet[CLUSTER_SIM_NODES + 1]
+              [CLUSTER_SIM_NODES + 1]; /* the first does not know the second */
     struct buffer meta[CLUSTER_SIM_NODES + 1];
     struct cluster_sim_clock { /* what the node knew of its clock, and when */
         uint64_t kept;

@@ -18,6 +18,19 @@ static bool refuses(struct cluster_sim *s, unsigned member, unsigned node)
            ring_map_removed(cluster_state_map(state), node);
 }
 
+static void tell_silent(struct cluster_sim *s, unsigned to, const struct cluster_gossip *all,
+                        unsigned count)
+{
+    char text[24] = "";
+    unsigned silent = s->join_list[to] & ~(1u << to);
+    for (unsigned i = 0; i < count; i++)
+        if (all[i].peer.reach == CLUSTER_ALIVE)
+            silent &= ~(1u << all[i].peer.node);
+    if (silent != 0)
+        snprintf(text, sizeof(text), "10.0.0.1:%d", 7000 + __builtin_ctz(silent));
+    cluster_set_silent(cluster_sim_host(s, to)->cluster, text);
+}
+
 static void gossip_to(struct cluster_sim *s, unsigned to)
 {
     struct cluster_gossip all[CLUSTER_SIM_NODES];
@@ -31,7 +44,8 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
         up &= i != s->unseen;
         if (up)
             s->down_us[i] = now_us;
-        if (s->meta[i].len == 0 || (i != to && !(s->in[i] && s->in[to])) || refuses(s, to, i))
+        if (s->meta[i].len == 0 || (i != to && !(s->in[i] && s->in[to])) || s->unmet[to][i] ||
+            refuses(s, to, i))
             continue;
         if (refuses(s, i, to)) {
             struct cluster_host *h = cluster_sim_host(s, to);
@@ -64,6 +78,7 @@ static void gossip_to(struct cluster_sim *s, unsigned to)
     }
     struct member_core *member = s->members != NULL ? member_world_core(s->members, to) : NULL;
     bool clock_ok = member == NULL || member_clock_ok(member);
+    tell_silent(s, to, all, count);
     cluster_gossip(cluster_sim_host(s, to)->cluster, all, count, clock_ok);
 }
 

@@ -54,6 +54,7 @@ void cluster_seek_end(struct shard *s, struct slice address)
 {
 }
 
-void cluster_found_alone(struct shard *s, bool end)
+const char *cluster_found_alone(struct shard *s, bool end)
 {
+    return NULL;
 }

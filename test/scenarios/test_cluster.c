@@ -577,6 +577,26 @@ static void test_removed_met(void **state)
     rig_end(&rig);
 }
 
+/* Node 1 lists node 2, which lists node 3, which waits for a silent address. Node 1 may hear that
+ * node 3 is dead before it hears that node 2 now waits for it. */
+static void test_joiner_dies(void **state)
+{
+    for (unsigned ms = 0; ms < 1000; ms += 100) {
+        rig_start(&rig, 10);
+        for (unsigned i = 1; i <= 3; i++) {
+            rig.sim.join_list[i] = 1u << (i + 1);
+            node_start(&rig, i, 0, true);
+        }
+        rig_run(&rig, 4000 + ms);
+        process_die(rig.sim.p[3], PROCESS_KILL);
+        rig_run(&rig, 8000);
+        assert_int_equal(rig.sim.cluster[1], 0);
+        assert_string_equal(cluster_sim_host(&rig.sim, 2)->shard->view->waits,
+                            "no node answers at 10.0.0.1:7003 (join)");
+        rig_end(&rig);
+    }
+}
+
 /* Founders that die and come back between any two steps. */
 static void found_by_mortals(uint64_t seed)
 {
@@ -708,6 +728,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_two_with_data),
         cmocka_unit_test(test_join_refused),
         cmocka_unit_test(test_removed_met),
+        cmocka_unit_test(test_joiner_dies),
         cmocka_unit_test(test_found_by_mortals),
         cmocka_unit_test(test_storms),
     };

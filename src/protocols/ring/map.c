@@ -66,6 +66,11 @@ const struct ring_member *ring_map_member(const struct ring_map *map, uint64_t i
     return at < map->member_count && map->members[at].id == id ? &map->members[at] : NULL;
 }
 
+unsigned ring_map_removed_count(const struct ring_map *map)
+{
+    return map->removed_count;
+}
+
 bool ring_map_removed(const struct ring_map *map, uint64_t id)
 {
     for (unsigned i = 0; i < map->removed_count; i++) {

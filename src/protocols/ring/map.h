@@ -93,6 +93,7 @@ unsigned ring_map_partitions(const struct ring_map *map);
 const struct ring_member *ring_map_members(const struct ring_map *map, unsigned *ret_count);
 const struct ring_member *ring_map_member(const struct ring_map *map, uint64_t id);
 bool ring_map_removed(const struct ring_map *map, uint64_t id);
+unsigned ring_map_removed_count(const struct ring_map *map);
 unsigned ring_map_layers(const struct ring_map *map);
 const struct ring_layer *ring_map_layer(const struct ring_map *map, unsigned layer);
 const struct ring_row *ring_map_row(const struct ring_map *map, unsigned layer, unsigned partition);

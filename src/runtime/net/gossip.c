@@ -28,16 +28,24 @@ struct told {
     char name[CLUSTER_NAME_BYTES_MAX + 1];
 };
 
+struct seed {
+    char address[PEER_ADDRESS_TEXT_BYTES];
+    bool kept;         /* also after gossip_give_up() */
+    bool listed;       /* in the setting `join` */
+    bool awaited;      /* by a JOIN */
+    uint64_t answered; /* the node that last answered there, which may advertise another address */
+};
+
 struct gossip {
     struct gossip_options options;
     struct peers *peers;
     struct member_core *core; /* NULL: not yet begun */
     struct member_actions actions;
     struct env_timer due, beat;
-    char seeds[MEMBER_SEEDS_MAX][PEER_ADDRESS_TEXT_BYTES];
-    bool kept[MEMBER_SEEDS_MAX];    /* also when whoever asked for it has given up */
-    bool awaited[MEMBER_SEEDS_MAX]; /* somebody waits for what comes of it */
+    struct seed seeds[MEMBER_SEEDS_MAX];
     unsigned seeds_count;
+    bool inviting;
+    unsigned alive;    /* members at the last beat */
     uint64_t joins_us; /* since when nobody has answered; 0: somebody did */
     uint64_t told_us;
     struct map64 *removed;
@@ -143,13 +151,56 @@ static void picture_soon(struct gossip *g)
         loop_timer(peers_loop(g->peers), &g->beat, due_us);
 }
 
+/* --- seeds --- */
+
+/* -1: it is none of them. */
+static int seed_find(const struct gossip *g, struct slice address)
+{
+    for (unsigned i = 0; i < g->seeds_count && i < MEMBER_SEEDS_MAX; i++)
+        if (slice_equal(slice_str(g->seeds[i].address), address))
+            return (int)i;
+    return -1;
+}
+
+static bool is_awaited(const struct gossip *g, struct slice address)
+{
+    int at = seed_find(g, address);
+    return at >= 0 && g->seeds[at].awaited;
+}
+
+static bool invites(const struct gossip *g, struct slice address)
+{
+    int at = seed_find(g, address);
+    return at >= 0 && (g->seeds[at].awaited || (g->seeds[at].listed && g->inviting));
+}
+
+bool gossip_inviting(const struct gossip *g)
+{
+    return g->inviting;
+}
+
+bool gossip_answers(const struct gossip *g, const char *address)
+{
+    struct member m;
+    int seed = seed_find(g, slice_str(address));
+    uint64_t answered = seed >= 0 ? g->seeds[seed].answered : 0;
+    for (size_t at = 0; member_next(g->core, &at, &m);)
+        if (m.state == MEMBER_ALIVE &&
+            (m.id == answered || slice_equal(m.address, slice_str(address))))
+            return true;
+    return false;
+}
+
 /* --- actions --- */
 
 static void send_packet(struct gossip *g, const struct member_action *a)
 {
     struct peer_address to = {0};
     bool known = a->send.address.len > 0 && peer_address_parse(a->send.address, &to) == 0;
-    if (a->type == MEMBER_ACTION_STREAM)
+    bool to_seed = a->type == MEMBER_ACTION_STREAM && a->send.link == 0 && a->send.node == 0;
+    if (to_seed && !invites(g, a->send.address))
+        peers_probe(g->peers, &to, a->send.bytes);
+    else if (a->type == MEMBER_ACTION_STREAM)
         peers_stream(g->peers, a->send.link, a->send.node, &to, a->send.bytes);
     else if (known)
         peers_datagram(g->peers, &to, a->send.bytes);
@@ -204,21 +255,6 @@ static void tell_clock(const struct gossip *g)
                   "ahead_ms=%" PRId64 " limit_ms=%u text=the clocks of most nodes differ from "
                   "this one's by more than max-clock-skew: set it right",
                   -member_clock_ahead_ms(g->core), g->options.skew_ms_max);
-}
-
-/* -1: it is none of them. */
-static int seed_find(const struct gossip *g, struct slice address)
-{
-    for (unsigned i = 0; i < g->seeds_count && i < MEMBER_SEEDS_MAX; i++)
-        if (slice_equal(slice_str(g->seeds[i]), address))
-            return (int)i;
-    return -1;
-}
-
-static bool is_awaited(const struct gossip *g, struct slice address)
-{
-    int at = seed_find(g, address);
-    return at >= 0 && g->awaited[at];
 }
 
 static void carry_out(struct gossip *g, const struct member_action *a)
@@ -292,6 +328,29 @@ static void on_due(struct env_timer *timer)
     step(container_of(timer, struct gossip, due), (struct member_event){.type = MEMBER_TICK});
 }
 
+/* Of all that were given: each event replaces the seeds of those before it. */
+static void join(struct gossip *g)
+{
+    struct slice seeds[MEMBER_SEEDS_MAX];
+    unsigned count = g->seeds_count < MEMBER_SEEDS_MAX ? g->seeds_count : MEMBER_SEEDS_MAX;
+    for (unsigned i = 0; i < count; i++)
+        seeds[i] = slice_str(g->seeds[i].address);
+    g->joins_us = now_of(g).mono_us;
+    g->told_us = 0;
+    step(g, (struct member_event){.type = MEMBER_JOIN, .join = {seeds, count}});
+}
+
+/* A bootstrap may wait for a seed that a new member has under another address. Only a try shows
+ * that, and the next regular one may be half a minute away. */
+static void join_again(struct gossip *g)
+{
+    struct member_status s;
+    member_status(g->core, &s);
+    if (s.cluster == 0 && s.states[MEMBER_ALIVE] > g->alive && s.members > 1 && g->seeds_count > 0)
+        join(g);
+    g->alive = s.states[MEMBER_ALIVE];
+}
+
 /* Says so, now and then, while nobody answers at the addresses given. */
 static void tell_alone(struct gossip *g)
 {
@@ -309,8 +368,8 @@ static void tell_alone(struct gossip *g)
         return;
     g->told_us = now_us;
     for (unsigned i = 0; i < g->seeds_count && len < sizeof(all); i++)
-        len +=
-            (size_t)snprintf(all + len, sizeof(all) - len, "%s%s", i == 0 ? "" : " ", g->seeds[i]);
+        len += (size_t)snprintf(all + len, sizeof(all) - len, "%s%s", i == 0 ? "" : " ",
+                                g->seeds[i].address);
     log_event(
         LOG_WARNING, "nobody_answers",
         "addresses=%s text=no node answers at the addresses to join (still trying): each must be "
@@ -340,6 +399,7 @@ static void on_beat(struct env_timer *timer)
 {
     struct gossip *g = container_of(timer, struct gossip, beat);
     meta_refresh(g);
+    join_again(g);
     if (g->joins_us != 0)
         tell_alone(g);
     counters_publish(g);
@@ -368,6 +428,10 @@ void gossip_stream(struct gossip *g, uint64_t link, const struct peer_address *f
     if (g->core == NULL)
         return;
     peer_address_format(from, text);
+    struct datagram d;
+    int seed = g->inviting ? seed_find(g, slice_str(text)) : -1;
+    if (seed >= 0 && datagram_open(bytes, peers_datagram_mac(g->peers), NULL, &d) == 0)
+        g->seeds[seed].answered = d.head.from;
     step(g,
          (struct member_event){.type = MEMBER_STREAM,
                                .packet = {.from = slice_str(text), .link = link, .bytes = bytes}});
@@ -434,30 +498,18 @@ void gossip_begin(struct gossip *g, struct peers *peers, const char *address)
     order(g, run_begin, 0, slice_str(address));
 }
 
-/* Of all that were given: each event replaces the seeds of those before it. */
-static void join(struct gossip *g)
-{
-    struct slice seeds[MEMBER_SEEDS_MAX];
-    unsigned count = g->seeds_count < MEMBER_SEEDS_MAX ? g->seeds_count : MEMBER_SEEDS_MAX;
-    for (unsigned i = 0; i < count; i++)
-        seeds[i] = slice_str(g->seeds[i]);
-    g->joins_us = now_of(g).mono_us;
-    g->told_us = 0;
-    step(g, (struct member_event){.type = MEMBER_JOIN, .join = {seeds, count}});
-}
-
 static void run_join(struct gossip *g, const struct order *o)
 {
     int known = seed_find(g, slice_make(o->bytes, o->len));
-    unsigned at = known >= 0 ? (unsigned)known : g->seeds_count % MEMBER_SEEDS_MAX;
+    struct seed *seed = &g->seeds[known >= 0 ? (unsigned)known : g->seeds_count % MEMBER_SEEDS_MAX];
     if (known < 0) {
-        snprintf(g->seeds[at], PEER_ADDRESS_TEXT_BYTES, "%.*s", (int)o->len,
-                 (const char *)o->bytes);
-        g->kept[at] = g->awaited[at] = false;
+        *seed = (struct seed){0};
+        snprintf(seed->address, sizeof(seed->address), "%.*s", (int)o->len, (const char *)o->bytes);
         g->seeds_count++;
     }
-    g->kept[at] |= o->number == GOSSIP_SEED_KEPT;
-    g->awaited[at] |= o->number == GOSSIP_SEED_AWAITED;
+    seed->listed |= o->number == GOSSIP_SEED_KEPT;
+    seed->kept |= o->number == GOSSIP_SEED_KEPT || o->number == GOSSIP_SEED_MEMBER;
+    seed->awaited |= o->number == GOSSIP_SEED_AWAITED;
     if (known < 0 || o->number == GOSSIP_SEED_AWAITED) /* who waits is not to wait for its turn */
         join(g);
 }
@@ -472,15 +524,13 @@ static void run_give_up(struct gossip *g, const struct order *o)
     struct slice address = slice_make(o->bytes, o->len);
     int at = seed_find(g, address);
     if (at >= 0)
-        g->awaited[at] = false;
-    if (at < 0 || g->kept[at])
+        g->seeds[at].awaited = false;
+    if (at < 0 || g->seeds[at].kept)
         return;
     if (g->seeds_count > MEMBER_SEEDS_MAX)
         g->seeds_count = MEMBER_SEEDS_MAX;
     unsigned last = --g->seeds_count;
-    memmove(g->seeds[at], g->seeds[last], sizeof(g->seeds[at]));
-    g->kept[at] = g->kept[last];
-    g->awaited[at] = g->awaited[last];
+    g->seeds[at] = g->seeds[last];
     if (last == 0)
         g->joins_us = 0;
     step(g, (struct member_event){.type = MEMBER_DROP, .join = {&address, 1}});
@@ -534,6 +584,7 @@ void gossip_set_meta(struct gossip *g, struct slice meta)
 
 static void run_cluster(struct gossip *g, const struct order *o)
 {
+    g->inviting = false;
     if (step(g, (struct member_event){.type = MEMBER_CLUSTER, .cluster = o->number}) == ST_EXISTS)
         log_event(LOG_ERROR, "gossip_of_another_cluster", "cluster=%016" PRIx64, o->number);
 }
@@ -541,6 +592,16 @@ static void run_cluster(struct gossip *g, const struct order *o)
 void gossip_set_cluster(struct gossip *g, uint64_t cluster)
 {
     order(g, run_cluster, cluster, slice_make(NULL, 0));
+}
+
+static void run_inviting(struct gossip *g, const struct order *o)
+{
+    g->inviting = o->number != 0;
+}
+
+void gossip_set_inviting(struct gossip *g, bool inviting)
+{
+    order(g, run_inviting, inviting, slice_make(NULL, 0));
 }
 
 static void run_epoch(struct gossip *g, const struct order *o)
@@ -606,6 +667,7 @@ struct gossip *gossip_create(const struct gossip_options *options)
 {
     struct gossip *g = mem_zalloc(sizeof(*g));
     g->options = *options;
+    g->inviting = options->cluster == 0;
     g->due.fire = on_due;
     g->beat.fire = on_beat;
     g->removed = map64_create(os_random());

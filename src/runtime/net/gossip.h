@@ -40,11 +40,13 @@ struct gossip_handlers {                                        /* on the peers'
     void (*meta)(void *ctx, uint8_t *bytes, size_t len);
 };
 
-/* Who wants others to be looked for at an address. */
+/* Why an address is tried. A try that invites reaches any node there, and an empty one then joins
+ * this node's cluster. Any other try is a probe (peers_probe()). */
 enum gossip_seed {
-    GOSSIP_SEED_KEPT,    /* the settings: for good */
-    GOSSIP_SEED_KNOWN,   /* the cluster: until gossip_give_up() */
-    GOSSIP_SEED_AWAITED, /* JOIN: the same; it is tried at once, and refusals there are reported */
+    GOSSIP_SEED_KEPT,    /* the setting `join`: for good. Invites while gossip_inviting() */
+    GOSSIP_SEED_MEMBER,  /* a member's address at the start: for good. Never invites */
+    GOSSIP_SEED_KNOWN,   /* a peer's address: until gossip_give_up(). Never invites */
+    GOSSIP_SEED_AWAITED, /* JOIN: invites until gossip_give_up(), and refusals there are reported */
 };
 
 struct gossip_options {
@@ -66,6 +68,11 @@ void gossip_datagram(struct gossip *g, const struct peer_address *from, struct s
 void gossip_stream(struct gossip *g, uint64_t link, const struct peer_address *from,
                    struct slice bytes);
 
+/* From a handler. */
+bool gossip_inviting(const struct gossip *g);
+/* Whether a node that is alive now, perhaps this one, has that address or has answered there. */
+bool gossip_answers(const struct gossip *g, const char *address);
+
 /* From any thread, carried out in order. */
 void gossip_join(struct gossip *g, const char *address, enum gossip_seed seed);
 /* Nobody waits for the address any more; it is forgotten unless it is to be kept. */
@@ -74,6 +81,9 @@ void gossip_part(struct gossip *g);                             /* MEMBER_PART *
 void gossip_set_address(struct gossip *g, const char *address); /* this node's has changed */
 void gossip_set_meta(struct gossip *g, struct slice meta);
 void gossip_set_cluster(struct gossip *g, uint64_t cluster);
+/* Whether the addresses of `join` invite. They do while this node has no cluster, and stop with
+ * gossip_set_cluster(). */
+void gossip_set_inviting(struct gossip *g, bool inviting);
 void gossip_set_epoch(struct gossip *g, uint64_t epoch); /* of the map: what is told of it */
 /* A suspect member gets this much more time to answer before it counts as dead. */
 void gossip_set_slack(struct gossip *g, uint64_t slack_us);

@@ -135,6 +135,7 @@ int peer_link_accept(struct peer_link_set *set, int fd, const struct peer_addres
 
 /* Takes `out` over. false: the queue is full, `out` is freed. */
 bool peer_link_send(struct peer_link *link, struct peer_out *out);
+void peer_link_drop_probes(struct peer_link *link); /* those that still wait in its queue */
 /* Sends a busy signal ahead of all frames, unless the link is not up or one is still queued. */
 void peer_link_signal(struct peer_link *link, struct slice signal);
 void peer_link_pause(struct peer_link *link);  /* no more records come */

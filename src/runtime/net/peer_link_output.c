@@ -235,12 +235,12 @@ void peer_link_end_output(struct peer_link *link)
     peer_link_want_flush(link);
 }
 
-void peer_link_drop_unsealed(struct peer_link *link)
+static void drop_unsealed(struct peer_link *link, bool probes_only)
 {
     struct peer_out **at = &link->head, *out;
     link->tail = NULL;
     while ((out = *at) != NULL) {
-        if (out->kind == 0 || out->sealed) {
+        if (out->kind == 0 || out->sealed || (probes_only && !out->probe)) {
             link->tail = out;
             at = &out->behind;
             continue;
@@ -250,4 +250,14 @@ void peer_link_drop_unsealed(struct peer_link *link)
         link->long_bytes -= peer_out_long(out) ? out->len : 0;
         peer_out_free_part(out);
     }
+}
+
+void peer_link_drop_unsealed(struct peer_link *link)
+{
+    drop_unsealed(link, false);
+}
+
+void peer_link_drop_probes(struct peer_link *link)
+{
+    drop_unsealed(link, true);
 }

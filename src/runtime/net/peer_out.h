@@ -33,6 +33,7 @@ struct peer_out {
     size_t len;              /* of bytes, header and MAC included */
     uint8_t kind;            /* enum sealed_kind; 0: goes as it is */
     bool urgent, sealed;
+    bool probe; /* see peers_probe() */
     /* Not NULL: it is late, goes when nothing else waits, and its bytes are counted there until
      * then. Each part has it. */
     atomic_uint_least64_t *late;

@@ -314,6 +314,14 @@ void peers_stream(struct peers *p, uint64_t link, uint64_t node, const struct pe
     post_order(p, run_stream, (struct order){.link = link, .address = *address, .out = out});
 }
 
+void peers_probe(struct peers *p, const struct peer_address *address, struct slice packet)
+{
+    CHECK(packet.len <= DATAGRAM_STREAM_BYTES_MAX);
+    struct peer_out *out = peer_out_make(0, SEALED_MEMBER, packet);
+    out->probe = true;
+    post_order(p, run_stream, (struct order){.address = *address, .out = out});
+}
+
 void peers_counters(struct peers *p, struct peers_counters *ret_counters)
 {
     pthread_mutex_lock(&p->published_lock);

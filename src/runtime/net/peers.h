@@ -128,6 +128,9 @@ uint64_t peers_link_boot(const struct peers *p, uint64_t node); /* of its other 
 /* A member packet: over that link; else, when 0, to that node; else to the address. */
 void peers_stream(struct peers *p, uint64_t link, uint64_t node, const struct peer_address *address,
                   struct slice packet);
+/* A member packet to the address, which must not draw a stranger into this cluster. It is dropped
+ * if the node there has no cluster and was not given to peers_set(). */
+void peers_probe(struct peers *p, const struct peer_address *address, struct slice packet);
 /* May be lost. ST_AGAIN, or why it can't be. */
 int peers_datagram(struct peers *p, const struct peer_address *to, struct slice packet);
 

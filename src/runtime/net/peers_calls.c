@@ -6,6 +6,10 @@
  * So a call never replaces a data link. The node found at an address is not cached, since behind a
  * load balancer the next call may reach another one.
  *
+ * A node without a cluster joins the first one that it hears of. So a probe leaves only after the
+ * handshake has shown that the node there is no such stranger. The caller decides this alone, so
+ * it also protects nodes of older releases.
+ *
  * The address may be a client port, which refers the caller to the peer port. A referral needs no
  * authentication: it is followed once, with a new handshake, and only to a host that may be dialed
  * anyway. */
@@ -38,6 +42,14 @@ struct peer_link *peers_call(struct peers *p, const struct peer_address *address
         return link;
     p->counters.dials_failed++;
     return NULL;
+}
+
+/* Whether the link is up, and leads to a node that has no cluster and is not a peer of this one. */
+bool peers_call_stranger(const struct peers *p, const struct peer_link *link)
+{
+    const struct peer *peer = map64_get(p->nodes, link->handshake.peer.node);
+    return link->up && link->handshake.peer.cluster == 0 &&
+           (peer == NULL || peer->address.len == 0);
 }
 
 bool peers_call_unused(const struct peers *p, const struct peer_link *link)

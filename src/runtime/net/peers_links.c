@@ -249,7 +249,7 @@ void peers_stream_out(struct peers *p, uint64_t id, const struct peer_address *a
         link = peer->out;
     else if (address->len != 0)
         link = peers_call(p, address);
-    if (link == NULL) {
+    if (link == NULL || (out->probe && peers_call_stranger(p, link))) {
         peer_out_free(out);
         return;
     }
@@ -414,6 +414,8 @@ static void on_up(struct peer_link *link)
 {
     struct peers *p = of_link(link);
     link->used_us = now_us(p);
+    if (link->dialed && peers_call_stranger(p, link))
+        peer_link_drop_probes(link);
     if (link->dialed)
         out_up(p, link);
     else

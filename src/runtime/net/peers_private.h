@@ -115,6 +115,7 @@ const char *peers_name(const struct peers *p, uint64_t node, char to[CLUSTER_NAM
 /* peers_calls.c: links for member packets alone. */
 /* To whoever is at the address. NULL: there can be none. */
 struct peer_link *peers_call(struct peers *p, const struct peer_address *address);
+bool peers_call_stranger(const struct peers *p, const struct peer_link *link);
 bool peers_call_unused(const struct peers *p, const struct peer_link *link);
 void peers_referral_make(struct peers *p);
 /* The link has ended. true: with a referral, which is followed. */

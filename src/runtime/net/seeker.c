@@ -168,8 +168,8 @@ int seeker_add(struct seeker *s, struct slice text, bool asked)
     return st;
 }
 
-unsigned seeker_drop(struct seeker *s, struct slice text,
-                     struct peer_address ret_addresses[PEER_ADDRESSES_OF_NAME])
+static unsigned known_of(struct seeker *s, struct slice text, bool drop,
+                         struct peer_address ret_addresses[PEER_ADDRESSES_OF_NAME])
 {
     unsigned count = 0;
     if (peer_address_parse(text, &ret_addresses[0]) == 0)
@@ -179,10 +179,22 @@ unsigned seeker_drop(struct seeker *s, struct slice text,
     if (sought != NULL) {
         count = sought->known_count;
         memcpy(ret_addresses, sought->known, count * sizeof(ret_addresses[0]));
-        sought->dropped = sought->asked;
+        sought->dropped = drop && sought->asked;
     }
     pthread_mutex_unlock(&s->lock);
     return count;
+}
+
+unsigned seeker_known(struct seeker *s, struct slice text,
+                      struct peer_address ret_addresses[PEER_ADDRESSES_OF_NAME])
+{
+    return known_of(s, text, false, ret_addresses);
+}
+
+unsigned seeker_drop(struct seeker *s, struct slice text,
+                     struct peer_address ret_addresses[PEER_ADDRESSES_OF_NAME])
+{
+    return known_of(s, text, true, ret_addresses);
 }
 
 struct seeker *seeker_create(const struct seeker_options *options)

@@ -24,6 +24,9 @@ struct seeker_options {
 struct seeker *seeker_create(const struct seeker_options *options);
 /* Any thread. `asked`: until seeker_drop(). ST_INVALID: no address can be so; ST_LIMIT. */
 int seeker_add(struct seeker *s, struct slice text, bool asked);
+/* Any thread. The addresses of the last answer that had any; returns their number. */
+unsigned seeker_known(struct seeker *s, struct slice text,
+                      struct peer_address ret_addresses[PEER_ADDRESSES_OF_NAME]);
 /* Any thread. How many addresses were found for it. It is sought on when others gave it, too. */
 unsigned seeker_drop(struct seeker *s, struct slice text,
                      struct peer_address ret_addresses[PEER_ADDRESSES_OF_NAME]);

@@ -87,6 +87,7 @@ struct join {
     struct shard *home;
     unsigned members; /* before */
     uint64_t member;  /* the unreachable member that has the address; 0: none */
+    bool waited;      /* for other nodes, so it may join one of them instead */
     uint64_t begun_us;
     char address[JOIN_BYTES_MAX]; /* empty: CLUSTER FOUND */
 };
@@ -236,7 +237,9 @@ static void reply_joined(struct call *c, const struct cluster_view *view, const 
 static void join_reply(const struct join *j, enum outcome outcome, const char *why)
 {
     bool founds = j->address[0] == '\0';
-    if (outcome == JOINED && founds)
+    if (outcome == JOINED && founds && j->waited && count_members(j->home->view) > 1)
+        reply_status(j->c, "OK: this node is in a cluster with others now");
+    else if (outcome == JOINED && founds)
         reply_status(j->c, "OK: a cluster of this node alone begins");
     else if (outcome == JOINED)
         reply_joined(j->c, j->home->view, j->address);
@@ -300,6 +303,7 @@ static void join_wait(struct call *c, const char *address, uint64_t member)
                        .home = c->shard,
                        .members = count_members(c->shard->view),
                        .member = member,
+                       .waited = cluster_look_clustered(c),
                        .begun_us = now_us};
     snprintf(j->address, sizeof(j->address), "%s", address);
     call_await(&j->c);
@@ -394,12 +398,15 @@ void cmd_cluster_meet(struct call *c)
 
 void cmd_cluster_found(struct call *c)
 {
-    if (cluster_look_clustered(c)) {
+    if (cluster_look_clustered(c) && c->shard->view->cluster != 0) {
         reply_error(c, "ERR this node is in a cluster already");
         return;
     }
     if (!can_be_of_cluster(c))
         return;
-    cluster_found_alone(c->shard, false);
-    join_wait(c, "", 0);
+    const char *refused = cluster_found_alone(c->shard, false);
+    if (refused != NULL)
+        reply_error(c, "ERR %s", refused);
+    else
+        join_wait(c, "", 0);
 }

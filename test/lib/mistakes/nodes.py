@@ -241,7 +241,7 @@ class Bootstrap(Step):
                 server.spawn()
         leave_running(self.site)
         for server in servers:
-            check(server is late or not server.in_cluster(), "%s is in a cluster before the three with `expect` have met", server.name)
+            check(server is late or b"cluster_current_epoch:0\r" in server.call("CLUSTER", "INFO"), "%s is in a cluster before the three with `expect` have met", server.name)
         late.start()
         self.site.settle(servers)
         checks.are_one_cluster(servers)

@@ -18,7 +18,7 @@ import crashes
 import names
 from mistakes import backups, checks, data, nodes, planted
 from mistakes.site import Site
-from mistakes.step import BESIDE, NODE_DOWN, OWN_CLOCK, SERVER_CLOCK, WRONG_FOLDER, WRONG_SERVER, Step
+from mistakes.step import WRONG_FOLDER, Step
 from report import Failure
 
 STEPS = data.STEPS + backups.STEPS + nodes.STEPS
@@ -33,8 +33,6 @@ WITHOUT_STEP = {
 
 # Mistakes that Torc does not survive yet, with what happens. The walk leaves them out, unless MISTAKES=all is set.
 PENDING = {
-    (nodes.Bootstrap, NODE_DOWN): "nodes without `expect` form a second cluster while the first three wait for each other",
-    (nodes.StartScratch, WRONG_SERVER): "the cluster takes in an empty server at a dead member's address",
     (nodes.EmptyDirectory, WRONG_FOLDER): "a server whose directory was deleted says ok, and acknowledges writes",
 }
 

@@ -127,6 +127,11 @@ void cluster_set_host(struct cluster *c, const char *host)
     c->options.host = text_copy(host);
 }
 
+void cluster_set_silent(struct cluster *c, const char *address)
+{
+    snprintf(c->silent, sizeof(c->silent), "%s", address);
+}
+
 /* --- small things --- */
 
 void cluster_wake(struct cluster *c)
@@ -262,6 +267,19 @@ static void look_name(struct cluster *c, const struct cluster_state *state)
     }
 }
 
+/* Logs the trouble when it begins. */
+static const char *look_address(struct cluster *c)
+{
+    static const char text[] =
+        "no other node has a link to this one, which advertises an address that it does not listen "
+        "on: if its address has changed, correct advertise-host and restart it";
+    bool before = c->misadvertised;
+    c->misadvertised = cluster_misadvertised(c);
+    if (c->misadvertised && !before)
+        cluster_say(c, "advertise_host_unreached", text);
+    return c->misadvertised ? text : NULL;
+}
+
 static void view_make(struct cluster *c)
 {
     struct cluster_view *v = mem_zalloc(sizeof(*v));
@@ -301,6 +319,8 @@ static void view_make(struct cluster *c)
         v->trouble = c->apart;
         v->trouble_at = c->apart_at;
     }
+    if (v->trouble == NULL && !v->removed)
+        v->trouble = look_address(c);
     if (cluster_state_member(state, c->options.self) == NULL && !v->removed &&
         (v->trouble == NULL || v->trouble == cluster_awaited))
         cluster_waits(c, v->waits);

@@ -134,6 +134,10 @@ bool cluster_has_data(const struct cluster *c);
 
 void cluster_gossip(struct cluster *c, const struct cluster_gossip *all, unsigned count,
                     bool clock_ok);
+/* Before each cluster_gossip(): an address of `join` that is neither this node's nor that of a live
+ * peer, for people; "": there is none. A name that does not resolve is silent too. */
+#define CLUSTER_SILENT_BYTES 120
+void cluster_set_silent(struct cluster *c, const char *address);
 /* This node has another address; gossip says so next. Also before cluster_recovered(). */
 void cluster_set_host(struct cluster *c, const char *host);
 /* Says in a node's own meta whether its disk hangs, without its shard's thread: that may be waiting
@@ -194,8 +198,9 @@ void cluster_seek(struct shard *s, struct slice address);
 void cluster_seek_end(struct shard *s, struct slice address);
 /* Whether the address, in numbers, is this node's own. */
 enum cluster_own cluster_own_address(struct shard *s, struct slice address);
-/* Found a cluster of this node alone, now (before others are let in). `end`: not any more. */
-void cluster_found_alone(struct shard *s, bool end);
+/* Found a cluster of this node alone, now (before others are let in). `end`: not any more.
+ * Returns NULL, or why this node must not; a static text. */
+const char *cluster_found_alone(struct shard *s, bool end);
 
 /* Stop soon: leaderships go to others. true: none are left here. On each shard. */
 bool cluster_shard_drain(struct cluster_shard *cs);

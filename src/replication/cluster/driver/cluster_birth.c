@@ -15,6 +15,12 @@
  *
  * So each says first whether it has data, and decides when all have.
  *
+ * If all were told to join, the cluster may exist, or be forming, out of their sight. Such a node
+ * is ready only if no address of its `join` is silent, and no peer has `expect`. Until then it does
+ * not say that it has looked for data. So all its peers wait, also those of older releases.
+ * CLUSTER FOUND makes it a node that was not told to join, so only one of several such commands
+ * founds.
+ *
  * Whom something keeps from joining, and nobody told to join, soon parts from those it met: what
  * JOIN refused does not happen when the obstacle is gone.
  *
@@ -25,6 +31,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/hash.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/view/cluster_redis_mode.h"
@@ -35,6 +42,7 @@
 #define PROMISE_HEAD_BYTES 10
 #define GRACE_US           1000000 /* to see who else is there */
 #define DECIDE_US          1000000
+#define NEWS_US            1500000    /* for gossip to bring what has changed at a peer */
 #define KEPT_OUT_US        10000000   /* then it parts from whom it met */
 #define HASH_FOUNDERS      0x666f756e /* never change: nodes compare what comes of them */
 #define HASH_CLUSTER       0x636c7573
@@ -288,8 +296,13 @@ void cluster_birth_asked(struct cluster *c, enum cluster_inbox_kind kind)
     case CLUSTER_INBOX_FOUND:
         c->found_asked = alone && (c->options.expect <= 1 || c->has_data) && !may_only_join(c);
         c->found_wanted |= c->found_asked;
+        if (c->found_asked && c->grouped) {
+            c->joins = false;
+            c->decide_us = c->shard->now_us + NEWS_US;
+        }
         break;
     case CLUSTER_INBOX_FOUND_END:
+        c->joins |= c->options.join;
         c->found_wanted &= !c->found_asked;
         c->found_asked = false;
         break;
@@ -303,6 +316,7 @@ struct lone { /* who else is there without a cluster, and not about to found one
     unsigned partitions; /* of that */
     bool any, data;
     bool joins;                   /* one of them was told to join somebody */
+    bool founder;                 /* one has `expect`, or has not yet said whether it has */
     bool unsure;                  /* somebody has not yet said whether he has data */
     uint64_t lowest, lowest_host; /* of all; of those not told to join somebody. This one too */
 };
@@ -314,7 +328,10 @@ static struct lone look(const struct cluster *c)
         l.lowest_host = c->options.self;
     for (unsigned i = 0; i < c->known_count; i++) {
         const struct cluster_known *k = &c->known[i];
-        if (k->peer.node == c->options.self || !cluster_known_there(k) || k->meta.name[0] == 0)
+        if (k->peer.node == c->options.self || !cluster_known_there(k))
+            continue;
+        l.founder |= k->meta.expect > 0 || k->meta.name[0] == 0;
+        if (k->meta.name[0] == 0)
             continue;
         if (k->meta.cluster != 0 && l.cluster == 0) {
             l.cluster = k->meta.cluster;
@@ -334,6 +351,28 @@ static struct lone look(const struct cluster *c)
     return l;
 }
 
+bool cluster_birth_only_joiners(const struct cluster *c)
+{
+    if (c->id != 0 || c->options.expect > 0 || c->has_data)
+        return false;
+    struct lone l = look(c);
+    return l.cluster == 0 && !l.data && l.lowest_host == UINT64_MAX;
+}
+
+bool cluster_birth_unready(const struct cluster *c)
+{
+    return cluster_birth_only_joiners(c) && !PLANTED(birth_silence_ignored) &&
+           (c->silent[0] != '\0' || look(c).founder);
+}
+
+static void note_ready(struct cluster *c, const struct lone *l)
+{
+    if (!l->any || l->unsure || !cluster_birth_only_joiners(c) || cluster_birth_unready(c))
+        c->ready_us = 0;
+    else if (c->ready_us == 0)
+        c->ready_us = c->shard->now_us;
+}
+
 /* Whether another node of that cluster (0: of none) has this node's redis-mode. */
 static bool redis_mode_shared(const struct cluster *c, uint64_t cluster)
 {
@@ -350,6 +389,11 @@ static void decide(struct cluster *c)
 {
     struct lone l = look(c);
     uint64_t founder = l.lowest_host != UINT64_MAX ? l.lowest_host : l.lowest;
+    bool ready = !c->joins || (c->ready_us != 0 && c->shard->now_us - c->ready_us >= NEWS_US);
+    if (c->grouped && l.cluster != 0) /* the cluster that it waited for has come */
+        cluster_birth_asked(c, CLUSTER_INBOX_FOUND_END);
+    if (c->found_asked && c->grouped && (l.data || founder != c->options.self))
+        return;
     if (c->found_asked) {
         if (l.cluster != 0)
             part(c); /* gossip has taken it to be of that one */
@@ -375,7 +419,7 @@ static void decide(struct cluster *c)
     else if (may_only_join(c) && !l.data && l.lowest_host == UINT64_MAX)
         obstacle(c, "no cluster exists yet, and replicas, read-quorum and write-quorum need expect "
                     "to bootstrap one: give all nodes the same --expect");
-    else if (c->has_data || (!l.data && founder == c->options.self))
+    else if (c->has_data || (!l.data && founder == c->options.self && ready))
         found_alone(c);
 }
 
@@ -533,6 +577,7 @@ static void alone(struct cluster *c)
 {
     uint64_t now_us = c->shard->now_us;
     struct lone l = look(c);
+    note_ready(c, &l);
     if (c->options.expect > 1 && !c->has_data && l.cluster == 0) {
         expect(c);
         return;

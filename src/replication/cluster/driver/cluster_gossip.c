@@ -12,8 +12,9 @@
  * the port, the key and the address. The address is left out if a long name leaves no room for it.
  *
  * flags: 1 asks to be let in, 2 has data of its own, 4 takes no leaderships: it is about to stop,
- * or has just started and applies its log, 8 has looked for data, 16 has no room on its disk but
- * for deletes, 32 listens to clients of its own machine only, 64 its disk does not answer.
+ * or has just started and applies its log, 8 has looked for data and does not hold up a bootstrap
+ * (cluster_birth.c), 16 has no room on its disk but for deletes, 32 listens to clients of its own
+ * machine only, 64 its disk does not answer.
  *
  * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it. Older builds
  * ignore this byte, and treat the node as one whose disk hangs, which has the same effects.
@@ -25,6 +26,7 @@
 #include "base/bytes.h"
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "base/status.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/state/cluster_name.h"
@@ -82,6 +84,25 @@ static bool is_cut(const struct cluster *c)
     return false;
 }
 
+bool cluster_misadvertised(const struct cluster *c)
+{
+    const struct cluster_options *o = &c->options;
+    BUFFER_AUTO struct buffer own = {0};
+    bool cut = false;
+    for (unsigned i = 0; i < c->known_count; i++) {
+        const struct cluster_known *k = &c->known[i];
+        if (k->peer.node == o->self || k->meta.cluster != c->id)
+            continue;
+        if (k->cut_us == 0 && cluster_known_there(k))
+            return false;
+        cut |= k->cut_us != 0;
+    }
+    if (!cut || c->id == 0 || o->hooks.own == NULL)
+        return false;
+    buffer_printf(&own, strchr(o->host, ':') != NULL ? "[%s]:%u" : "%s:%u", o->host, o->peer_port);
+    return o->hooks.own(o->hooks.ctx, buffer_slice(&own)) == CLUSTER_OWN_NOT;
+}
+
 /* Since when the link is broken; 0: it is not. Who is silent may have died, or stand still: so it
  * takes a sign of life that came by another way, later than anything came over the links. Once it
  * is found out it stands until the links work again: also when those who say that the node is there
@@ -105,6 +126,7 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
         applying || __atomic_load_n(&c->draining, __ATOMIC_RELAXED) || c->shard->now_us < yields_us;
     bool promised =
         sm_state(&c->phase) == CLUSTER_FOUNDING || sm_state(&c->phase) == CLUSTER_IDENTIFYING;
+    bool looked = c->looked && (!cluster_birth_unready(c) || PLANTED(birth_unready_hidden));
     size_t name = strlen(o->name);
     bool is_short = node_disk_short(c->shard->node);
     uint8_t more = (node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0) |
@@ -112,7 +134,7 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
                    (c->slow ? MORE_SLOW : 0) | (c->unverified ? MORE_UNVERIFIED : 0);
     buffer_append_u8(out, META_FORMAT);
     buffer_append_u8(out, (c->joins ? META_JOINS : 0) | (c->has_data ? META_DATA : 0) |
-                              (draining ? META_DRAINING : 0) | (c->looked ? META_LOOKED : 0) |
+                              (draining ? META_DRAINING : 0) | (looked ? META_LOOKED : 0) |
                               (is_short ? META_DISK_SHORT : 0) |
                               (o->clients_here ? META_CLIENTS_HERE : 0) |
                               (node_disk_failed(c->shard->node) ? META_DISK_HUNG : 0) |

@@ -148,11 +148,14 @@ struct cluster {
     unsigned seeks;                /* JOINs under way */
     uint64_t kept_out_us;          /* something keeps it from whom it met since; 0: doesn't */
     uint64_t others_us, decide_us; /* somebody is there since; decide again then */
+    uint64_t ready_us;             /* only joiners are there, and all are ready, since; 0: not */
+    char silent[CLUSTER_SILENT_BYTES]; /* cluster_set_silent() */
     uint64_t seen;
     struct shard_hold hold;
     uint64_t removed_by; /* who said first that this node was removed; 0: nobody */
     bool refused_by_many, unfit;
     uint64_t version_refused_us; /* a link was, for its version, last; 0: never */
+    bool misadvertised;          /* as of the last view */
     bool former_sought;          /* our address of the log was looked at */
     const char *said;            /* the last obstacle told, so as not to repeat it */
     const char *apart;           /* what keeps other nodes from this one; NULL: nothing */
@@ -309,6 +312,9 @@ static inline bool cluster_known_there(const struct cluster_known *k)
 {
     return k->peer.reach == CLUSTER_ALIVE || k->peer.reach == CLUSTER_SUSPECT;
 }
+/* Whether the members that gossip finds have no link with this node, and its advertised address is
+ * not one that it listens on. The address alone proves nothing: the node may be behind NAT. */
+bool cluster_misadvertised(const struct cluster *c);
 void cluster_meta_tell(struct cluster *c);  /* gossip gets what is true now */
 void cluster_peers_tell(struct cluster *c); /* the links, too */
 void cluster_told_free(struct cluster *c);
@@ -320,6 +326,11 @@ void cluster_birth_asked(struct cluster *c, enum cluster_inbox_kind kind);
 extern const struct sm_state CLUSTER_PHASES[CLUSTER_MEMBER + 1];
 uint64_t cluster_founders_hash(const struct cluster *c, const struct cluster_nodes *founders);
 int cluster_promise_read(struct cluster *c, struct slice bytes);
+/* Whether this node and all that it sees are empty, have no cluster, and were told to join. Peers
+ * with `expect` do not count. */
+bool cluster_birth_only_joiners(const struct cluster *c);
+/* Whether that is so, and this node keeps them from bootstrapping. */
+bool cluster_birth_unready(const struct cluster *c);
 void cluster_birth_recovered(struct cluster *c);
 void cluster_birth_turn(struct cluster *c);
 

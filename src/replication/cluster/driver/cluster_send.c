@@ -44,9 +44,29 @@ void cluster_seek_end(struct shard *s, struct slice address)
     inbox_send(s, CLUSTER_INBOX_SEEK_END, address);
 }
 
-void cluster_found_alone(struct shard *s, bool end)
+/* For a node that waits for other nodes. */
+static const char *found_refused(const struct cluster_options *o, const struct cluster_view *view)
 {
-    inbox_send(s, end ? CLUSTER_INBOX_FOUND_END : CLUSTER_INBOX_FOUND, slice_make(NULL, 0));
+    for (unsigned i = 0; i < view->peer_count; i++)
+        if (view->peers[i].reach == CLUSTER_ALIVE && view->peers[i].features != 0 &&
+            !view->peers[i].entering)
+            return "this node has found a cluster to join: CLUSTER STATUS says what it waits for";
+    if (o->expect > 1)
+        return "this node bootstraps a cluster together with others: start them, or restart it "
+               "with --expect 1";
+    if (o->expect == 0 && (o->founding.mode == RING_QUORUM || o->founding.replicas != 0))
+        return "replicas, read-quorum and write-quorum need expect to bootstrap a cluster: "
+               "give all nodes the same --expect";
+    return NULL;
+}
+
+const char *cluster_found_alone(struct shard *s, bool end)
+{
+    bool waits = !end && cluster_view_clustered(s->view);
+    const char *refused = waits ? found_refused(&s->node->cluster->options, s->view) : NULL;
+    if (refused == NULL)
+        inbox_send(s, end ? CLUSTER_INBOX_FOUND_END : CLUSTER_INBOX_FOUND, slice_make(NULL, 0));
+    return refused;
 }
 
 static void proposal_arrive(struct env_task *task, struct shard *on)

@@ -25,6 +25,31 @@ static unsigned names(const struct cluster *c, char text[NAMES_BYTES])
     return count;
 }
 
+/* Why nodes that were all told to join do not bootstrap. */
+static void joiner_waits(const struct cluster *c, char text[CLUSTER_WAITS_BYTES])
+{
+    const char *founder = NULL, *unready = NULL;
+    for (unsigned i = 0; i < c->known_count; i++) {
+        const struct cluster_known *k = &c->known[i];
+        if (k->peer.node == c->options.self || !cluster_known_there(k) || k->meta.name[0] == '\0')
+            continue;
+        if (k->meta.expect > 0)
+            founder = k->meta.name;
+        else if (!k->meta.looked)
+            unready = k->meta.name;
+    }
+    if (c->silent[0] != '\0')
+        snprintf(text, CLUSTER_WAITS_BYTES, "no node answers at %s (join)", c->silent);
+    else if (founder != NULL)
+        snprintf(text, CLUSTER_WAITS_BYTES,
+                 "it waits for node %s to bootstrap the cluster (expect): see the status there",
+                 founder);
+    else if (unready != NULL)
+        snprintf(text, CLUSTER_WAITS_BYTES,
+                 "it waits for node %s, which is not ready to bootstrap: see the status there",
+                 unready);
+}
+
 void cluster_waits(const struct cluster *c, char text[CLUSTER_WAITS_BYTES])
 {
     const struct cluster_options *o = &c->options;
@@ -40,4 +65,6 @@ void cluster_waits(const struct cluster *c, char text[CLUSTER_WAITS_BYTES])
     else if (o->join && count == 0)
         snprintf(text, CLUSTER_WAITS_BYTES, "no node answers at %s (join)",
                  o->join_at != NULL ? o->join_at : "?");
+    else if (cluster_birth_only_joiners(c))
+        joiner_waits(c, text);
 }

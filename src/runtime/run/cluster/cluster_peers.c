@@ -18,6 +18,7 @@
 #include "node/timing.h"
 #include "run/cluster/cluster_peers_private.h"
 #include "run/server_private.h"
+#include "wire/version.h"
 
 #define DEFAULT_PORT 7401
 
@@ -57,8 +58,12 @@ static void on_found(void *ctx, const char *name, const struct peer_address *add
     enum cluster_own own = cluster_peers_own(p, slice_str(text));
     const char *rest = p->server->settings->join;
     unsigned listed = 0;
-    for (struct slice entry; peer_list_next(&rest, &entry);)
-        listed++;
+    enum gossip_seed seed = name[0] != '\0' ? GOSSIP_SEED_KEPT : GOSSIP_SEED_MEMBER;
+    for (struct slice entry; peer_list_next(&rest, &entry); listed++) {
+        struct peer_address numbers;
+        if (peer_address_parse(entry, &numbers) == 0 && peer_address_equal(&numbers, address))
+            seed = GOSSIP_SEED_KEPT;
+    }
     if (own == CLUSTER_OWN_CLIENTS && listed == 1)
         log_event(LOG_WARNING, "join_clients_port",
                   "address=%s text=this is the port of this node's clients: join takes that of "
@@ -67,9 +72,45 @@ static void on_found(void *ctx, const char *name, const struct peer_address *add
     else if (own != CLUSTER_OWN_NOT)
         log_event(LOG_INFO, "own_address", "address=%s name=%s", text, name);
     else
-        gossip_join(p->gossip, text, asked ? GOSSIP_SEED_AWAITED : GOSSIP_SEED_KEPT);
+        gossip_join(p->gossip, text, asked ? GOSSIP_SEED_AWAITED : seed);
     if (asked)
         tell_sought(p, name[0] != '\0' ? name : text, text);
+}
+
+/* Whether an entry of `join` is silent; `address` then has one that does not answer, or is empty.
+ * A name needs all its addresses of one family: a node may listen on only IPv4 or only IPv6. */
+static bool is_silent(struct cluster_peers *p, struct slice entry,
+                      char address[PEER_ADDRESS_TEXT_BYTES])
+{
+    struct peer_address found[PEER_ADDRESSES_OF_NAME];
+    unsigned count = seeker_known(p->seeker, entry, found), families = 0, silent = 0;
+    address[0] = '\0';
+    for (unsigned i = 0; i < count; i++) {
+        char text[PEER_ADDRESS_TEXT_BYTES];
+        unsigned family = found[i].at.ss_family == AF_INET6 ? 2 : 1;
+        peer_address_format(&found[i], text);
+        families |= family;
+        if (gossip_answers(p->gossip, text) ||
+            cluster_peers_own(p, slice_str(text)) != CLUSTER_OWN_NOT)
+            continue;
+        silent |= family;
+        if (count > 1)
+            strcpy(address, text);
+    }
+    return silent == families;
+}
+
+void cluster_peers_silent(struct cluster_peers *p, char text[CLUSTER_SILENT_BYTES])
+{
+    char address[PEER_ADDRESS_TEXT_BYTES];
+    struct slice entry;
+    for (const char *at = p->server->settings->join; peer_list_next(&at, &entry);) {
+        if (!is_silent(p, entry, address))
+            continue;
+        snprintf(text, CLUSTER_SILENT_BYTES, "%s%s%.*s", address, address[0] != '\0' ? " of " : "",
+                 (int)entry.len, (const char *)entry.data);
+        return;
+    }
 }
 
 /* Those that are numbers; a name may be known later than we start. */
@@ -301,11 +342,23 @@ void cluster_peers_set_cluster(struct cluster_peers *p, uint64_t cluster)
     gossip_set_cluster(p->gossip, cluster);
 }
 
+/* Whether this node is a cluster of its own that has never had another member. After found-anew,
+ * `join` has the addresses of the lost members. */
+static bool is_only_member(const struct cluster_view *view, const struct ring_map *map)
+{
+    unsigned count;
+    const struct ring_member *members = ring_map_members(map, &count);
+    bool anew = cluster_state_id(view->state) != view->cluster ||
+                (cluster_state_features(view->state) >> WIRE_FEATURE_ANEW & 1) != 0;
+    return count == 1 && members[0].id == view->self && ring_map_removed_count(map) == 0 && !anew;
+}
+
 void cluster_peers_view(struct cluster_peers *p, const struct cluster_view *view)
 {
     const struct ring_map *map = view->state != NULL ? cluster_state_map(view->state) : NULL;
     if (map == NULL)
         return;
+    gossip_set_inviting(p->gossip, is_only_member(view, map));
     gossip_set_epoch(p->gossip, cluster_state_epoch(view->state));
     gossip_set_slack(p->gossip, timing_slack_us(view->election_ms));
     for (unsigned i = 0; i < view->peer_count; i++) {

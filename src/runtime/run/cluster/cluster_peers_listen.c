@@ -68,6 +68,7 @@ struct picture_task {
     struct cluster_peers *peers;
     struct shard_thread *home;
     struct gossip_picture *picture;
+    char silent[CLUSTER_SILENT_BYTES];
 };
 
 static void run_picture(struct env_task *task, struct shard *s)
@@ -75,8 +76,10 @@ static void run_picture(struct env_task *task, struct shard *s)
     struct picture_task *p = container_of(task, struct picture_task, task);
     const struct gossip_picture *picture = p->picture;
     atomic_store(&p->peers->picture_waits, false);
-    if (p->home->live)
+    if (p->home->live) {
+        cluster_set_silent(p->home->groups.cluster, p->silent);
         cluster_gossip(p->home->groups.cluster, picture->all, picture->count, picture->clock_ok);
+    }
     free(p->picture);
     free(p);
 }
@@ -94,8 +97,10 @@ static void on_picture(void *ctx, struct gossip_picture *picture)
         return;
     }
     struct picture_task *task = mem_zalloc(sizeof(*task));
-    *task =
-        (struct picture_task){{.run = run_picture}, p, p->server->shared.threads[p->home], picture};
+    *task = (struct picture_task){
+        {.run = run_picture}, p, p->server->shared.threads[p->home], picture, ""};
+    if (gossip_inviting(p->gossip))
+        cluster_peers_silent(p, task->silent);
     shard_thread_post(task->home, &task->task);
 }
 

@@ -23,3 +23,5 @@ struct cluster_peers {
 };
 
 int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]);
+/* Writes the first silent address of `join`, if there is one. From a handler of gossip. */
+void cluster_peers_silent(struct cluster_peers *p, char text[CLUSTER_SILENT_BYTES]);

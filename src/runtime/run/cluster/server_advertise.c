@@ -127,7 +127,7 @@ void server_advertise_tick(struct server *server)
         return;
     a->told = chosen;
     peer_address_host(&chosen, host);
-    if (a->seeker != NULL)
+    if (a->seeker != NULL || !peer_address_here(&chosen))
         log_event(LOG_NOTICE, "advertise_host", "name=%s address=%s of_this_machine=%s", a->name,
                   host, peer_address_here(&chosen) ? "yes" : "no");
     server_cluster_set_host(server, host);

@@ -237,9 +237,10 @@ void cluster_seek_end(struct shard *s, struct slice address)
     fake_log.given_up++;
 }
 
-void cluster_found_alone(struct shard *s, bool end)
+const char *cluster_found_alone(struct shard *s, bool end)
 {
     fake_log.founded += !end;
+    return NULL;
 }
 
 /* --- tests of three members --- */
