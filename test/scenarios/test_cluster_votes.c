@@ -1,5 +1,6 @@
 /* Votes in the cluster log that do not work are reported, and soon work again
  * (cluster/driver/cluster_votes.c). */
+#include "cluster/driver/cluster_inner.h"
 #include "cluster/status/cluster_health.h"
 #include "cluster_rig.h"
 
@@ -12,6 +13,7 @@ static struct cluster_host *host(unsigned node)
 static unsigned three_start(uint64_t seed)
 {
     rig_start(&rig, seed);
+    rig.sim.probes = true; /* they use the same message as the reports */
     for (unsigned i = 1; i <= 3; i++)
         node_start(&rig, i, 3, true);
     settle(&rig, 3, 20000);
@@ -89,11 +91,20 @@ static void test_silent_voter(void **state)
     rig_end(&rig);
 }
 
+static void test_probe_is_no_report(void **state)
+{
+    unsigned leader = three_start(4), other = leader % 3 + 1;
+    uint64_t reported_us = host(other)->cluster->votes.reported_us;
+    rig_run(&rig, 5000);
+    assert_int_equal(host(other)->cluster->votes.reported_us, reported_us);
+    rig_end(&rig);
+}
+
 /* The log may be led by an older build next, which would never take a report back. */
 static void test_report_expires(void **state)
 {
     unsigned leader = three_start(3), other = leader % 3 + 1, node = other % 3 + 1;
-    uint8_t body[1 + 6 * 9] = {16};
+    uint8_t body[1 + 6 * 9] = {32};
     bytes_put_u64(body + 1, named_replica(node));
     static const size_t malformed[] = {0, 9, 11, sizeof(body)};
     for (unsigned i = 0; i < ARRAY_SIZE(malformed); i++) {
@@ -114,6 +125,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_vote_is_regained),
         cmocka_unit_test(test_silent_voter),
+        cmocka_unit_test(test_probe_is_no_report),
         cmocka_unit_test(test_report_expires),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -412,7 +412,7 @@ void cluster_message(struct cluster *c, uint64_t from, const struct raft_message
     case MESSAGE_CLUSTER_RESULT:
         on_result(c, from, &message->cluster_result);
         break;
-    case MESSAGE_CLUSTER_SIZES:
+    case MESSAGE_CLUSTER_SIZES: /* each reader has its own values of the first byte */
         cluster_sizes_heard(c, from, message->cluster_sizes.body);
         cluster_heal_heard(c, from, message->cluster_sizes.body);
         cluster_slow_heard(c, from, message->cluster_sizes.body);

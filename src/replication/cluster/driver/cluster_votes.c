@@ -5,12 +5,12 @@
  *
  * A body of MESSAGE_CLUSTER_SIZES, little endian:
  *
- *   u8 format 16 | n x (u64 replica | u8 1: it replaces the node's earlier replicas) */
+ *   u8 format 32 | n x (u64 replica | u8 1: it replaces the node's earlier replicas) */
 #include "base/bytes.h"
 #include "cluster/driver/cluster_inner.h"
 #include "node/timing.h"
 
-#define FORMAT    16
+#define FORMAT    32
 #define ROW_BYTES (8 + 1)
 #define REPORT_US 1000000
 #define EXPIRY_US 3000000
