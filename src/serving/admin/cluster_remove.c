@@ -4,7 +4,7 @@
  * majority. Without FORCE it is also refused while the member is alive. When a process dies its
  * links close at once, but gossip needs some seconds to notice. So if there is no link, the command
  * waits for gossip's verdict. It also waits for elections, whose end other nodes report seconds
- * late.
+ * late, and for replicas and votes that don't count yet.
  *
  * A member with the only whole copy of damaged rows is removed only while it is down, by FORCE. */
 #include <stdio.h>
@@ -114,10 +114,23 @@ static bool is_in_doubt(const struct call *c, uint64_t node)
     return cluster_look_how(facts.view, node) == CLUSTER_ALIVE && cluster_unlinked(&facts, node);
 }
 
+/* Whether a majority needs `node`, perhaps only until another node's replicas or vote count. */
+static bool is_needed_for_now(const struct call *c, uint64_t node)
+{
+    struct cluster_facts f = cluster_look_risky(c);
+    for (unsigned i = 0; i < f.view->peer_count && cluster_acks(&f, node); i++) {
+        const struct cluster_peer *peer = &f.view->peers[i];
+        if (cluster_acks(&f, peer->node) && (peer->vote_idle || cluster_unverified(f.links, peer)))
+            return lost_without(c, node) >= 0;
+    }
+    return false;
+}
+
 static bool has_to_wait(const struct call *c, uint64_t node, bool force)
 {
     struct cluster_facts facts = cluster_look_facts(c);
-    return (!force && is_in_doubt(c, node)) || are_elections(cluster_outlook_stalls(&facts, node));
+    return (!force && is_in_doubt(c, node)) || is_needed_for_now(c, node) ||
+           are_elections(cluster_outlook_stalls(&facts, node));
 }
 
 /* Formats the command for the operator to repeat, such as "CLUSTER REMOVE n3". */

@@ -453,6 +453,17 @@ static void test_unverified_node(void **state)
     expect_in("CLUSTER SAFE-TO-STOP n3", "-NOTSAFE without node n3, ");
 }
 
+static void test_removal_waits_for_unverified_node(void **state)
+{
+    flag_second((struct cluster_peer){.unverified = true});
+    assert_int_equal(ask(client, "CLUSTER REMOVE n3 FORCE").len, 0);
+    fake_sleep(client, 1000000);
+    assert_int_equal(fake_log.proposed, 0);
+    flag_second((struct cluster_peer){0});
+    fake_sleep(client, 100000);
+    assert_int_equal(fake_log.proposed, 1);
+}
+
 static void test_idle_vote(void **state)
 {
     flag_second((struct cluster_peer){.vote_idle = true});
@@ -679,6 +690,7 @@ int main(void)
         THREE(test_leaders_not_found_yet),
         THREE(test_late_replica),
         THREE(test_unverified_node),
+        THREE(test_removal_waits_for_unverified_node),
         THREE(test_idle_vote),
         THREE(test_leaderless),
         THREE(test_moves),
