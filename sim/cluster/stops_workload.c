@@ -42,8 +42,9 @@ static void wait_up_to(struct run *r, unsigned ms_max)
         ;
 }
 
-/* Repeats the commands at that node until they succeed. Returns false if the time is over. A single
- * request may be lost at a node that has just started, so an attempt has a timeout. */
+/* Repeats the commands at that node until they succeed. Returns false if the time is over. An
+ * attempt has a timeout, since a request is lost if it reaches a node that still loads, or if two
+ * quick starts have left its sender with used ids (route/rpc.c). */
 static bool succeeds(struct run *r, unsigned node, const char *lines, unsigned within_ms)
 {
     for (unsigned ms = 0; ms < within_ms && tick(r); ms += TICK_MS) {
@@ -196,6 +197,7 @@ static void run(struct world *w, struct workload_counts *ret_counts)
                                  .shards = 1u << prng_below(&r.random, 3),
                                  .log_keep_bytes = large ? 0 : 20000,
                                  .sizes_us = 10000000,
+                                 .clock_reserved = true,
                                  .commands = true};
     name_keys(&r);
     start_nodes(&r);

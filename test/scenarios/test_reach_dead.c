@@ -153,6 +153,31 @@ static void test_older_disk(void **state)
     rig_end(&rig);
 }
 
+/* The run that the copy lacks began a few seconds ago, with stamps ahead of the wall clock. */
+static void test_older_disk_first_write(void **state)
+{
+    rig.reserves = true;
+    rig_start(&rig, 19, 4, 3);
+    rig_leaders(&rig);
+    struct process_copy *copy = process_copy_take(rig.p[4]);
+    for (unsigned n = 0; n < 3; n++) {
+        uint64_t given = host_of(&rig, 4)->front->reach->rpc_last;
+        process_die(rig.p[4], PROCESS_KILL);
+        if (n == 2)
+            process_restore(rig.p[4], copy);
+        assert_int_equal(process_start(rig.p[4]), 0);
+        rig_run(&rig, 100000);
+        struct client *c = client_connect(&rig, 4);
+        assert_true(ask_timed(c, "SET a 1", "+OK\r\n") < 500000);
+        assert_true(host_of(&rig, 4)->front->reach->rpc_last > given);
+        client_free(c);
+        rig_run(&rig, 2000000);
+    }
+    process_copy_free(copy);
+    rig_end(&rig);
+    rig.reserves = false;
+}
+
 /* A node that knows nothing of its cluster yet refuses EXEC after a while; that ends the MULTI. */
 static void test_unknown_exec(void **state)
 {
@@ -174,8 +199,11 @@ static void test_unknown_exec(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_leader_dies),   cmocka_unit_test(test_lease_is_over),
-        cmocka_unit_test(test_majority_dead), cmocka_unit_test(test_older_disk),
+        cmocka_unit_test(test_leader_dies),
+        cmocka_unit_test(test_lease_is_over),
+        cmocka_unit_test(test_majority_dead),
+        cmocka_unit_test(test_older_disk),
+        cmocka_unit_test(test_older_disk_first_write),
         cmocka_unit_test(test_unknown_exec),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -134,6 +134,17 @@ uint64_t reach_due_us(struct front *f)
     return front_now_us(f) + timing_command_us(f->node);
 }
 
+/* A stamp is above all ids of earlier runs, since fewer rpcs than stamps are made in a millisecond.
+ * An older copy lacks their reservations, though. So ids start just below this run's reservation,
+ * which follows the wall clock. The stamp's low bits are random. */
+static uint64_t first_rpc_id(struct shard *s)
+{
+    uint64_t stamp = hlc_now(&s->hlc, s->now_ms), room = hlc_stamp(1000, 0);
+    if (s->hlc.reserved == UINT64_MAX || s->hlc.reserved - stamp < room)
+        return stamp;
+    return s->hlc.reserved - room + stamp % (room / 4);
+}
+
 static struct reach *reach_create(struct front *f)
 {
     struct reach *r = mem_zalloc(sizeof(*r));
@@ -165,8 +176,7 @@ static struct reach *reach_create(struct front *f)
     r->hints = txn_hints_create();
     r->long_replies = long_replies_create(f->node->hash_seed);
     CHECK(machine_create(f->shard, &r->machine) == 0);
-    /* Above all ids of earlier lives: fewer rpcs than stamps are made in a millisecond. */
-    r->rpc_last = hlc_now(&f->shard->hlc, f->shard->now_ms);
+    r->rpc_last = first_rpc_id(f->shard);
     r->survey_last = r->rpc_last;
     rpc_deadline_init(r);
     f->trust = f->group->begins_clustered ? CLUSTER_UNCONFIRMED : CLUSTER_CONFIRMED;

@@ -2,8 +2,8 @@
  *
  * A message is sent once: whoever gets no answer does not know what came of its writes. Its writes
  * are not begun after its deadline (rpc_deadline.h). Ids go up over restarts; a node whose disk was
- * replaced by an older copy of it gives ids that were used before: it is told so, and goes on above
- * them. */
+ * replaced by an older copy of it may give ids that were used before: it is told so, and goes on
+ * above them. */
 #include "route/rpc.h"
 
 #include <stdlib.h>
