@@ -48,6 +48,7 @@ class State(contextlib.ExitStack):
     """`node` is in the state once begin() has returned. `backup` is the folder of another node's backup."""
 
     ordinary = False  # each request must succeed
+    is_down = False  # it refuses keys with an error that torc retries
     is_cluster = False
     blocks = "$^"  # a pattern of the requests that wait for release() by design
     flags = []
@@ -198,7 +199,7 @@ class Noise(load.Client):
 class WaitsToJoin(State):
     """waiting to join"""
 
-    flags = ["--shards", "2", *NO_WAITS]
+    is_down, flags = True, ["--shards", "2", *NO_WAITS]
 
     def deploy(self):
         return Nodes(1, alone=True, failover=True, extra=[*self.flags, "--join", "127.0.0.1:%d" % free_port()])
@@ -256,6 +257,8 @@ class FullQuota(Member):
 
 class NoMajority(Member):
     """a member without a majority"""
+
+    is_down = True
 
     def enter(self):
         self.cluster.kill(1)
@@ -323,7 +326,7 @@ class Leaving(Member):
 class Removed(Member):
     """a member that was removed"""
 
-    size = 4
+    is_down, size = True, 4
 
     def enter(self):
         self.cluster.hurry()

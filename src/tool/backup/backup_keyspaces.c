@@ -280,7 +280,7 @@ static int find_match(struct client *client, const char *pattern, struct failure
                                       slice_str(pattern), slice_str("COUNT"),    slice_str("1000")};
         if (interrupt_pending())
             return failure_set(failure, ST_AGAIN, "interrupted.");
-        int st = client_call(client, ARRAY_SIZE(words), words, failure, &reply);
+        int st = retry_read(client, ARRAY_SIZE(words), words, failure, &reply);
         if (st < 0)
             return st;
         if (reply.type != RESP_REPLY_ARRAY || reply.count != 2) {

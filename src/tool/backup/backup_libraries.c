@@ -63,7 +63,7 @@ static int send_dump(struct client *client, struct slice dump, const struct resp
 static int remove_placeholders(struct client *client, struct failure *failure)
 {
     REPLY_AUTO struct resp_reply list = {0};
-    int st = retry_call_words(client, failure, &list, 2, (const char *[]){"FUNCTION", "LIST"});
+    int st = retry_read_words(client, failure, &list, 2, (const char *[]){"FUNCTION", "LIST"});
     for (size_t i = 0; i < list.count && st == 0; i++) {
         REPLY_AUTO struct resp_reply reply = {0};
         const struct resp_reply *library = &list.items[i];
@@ -87,9 +87,9 @@ int backup_libraries_put(struct client *client, struct slice dump, bool replaces
                          struct failure *failure)
 {
     REPLY_AUTO struct resp_reply list = {0}, reply = {0};
-    int st = replaces ? client_call_words(client, failure, &list, 2,
-                                          (const char *[]){"FUNCTION", "LIST"})
-                      : 0;
+    int st = replaces
+                 ? retry_read_words(client, failure, &list, 2, (const char *[]){"FUNCTION", "LIST"})
+                 : 0;
     MEM_AUTO bool *removed = mem_zalloc((list.count + 1) * sizeof(*removed));
     while (st == 0) {
         st = send_dump(client, dump, &list, removed, failure, &reply);

@@ -8,6 +8,7 @@
 #include "base/plural.h"
 #include "client/interrupt.h"
 #include "client/now.h"
+#include "client/retry.h"
 #include "types/head.h"
 
 #define KEY_WEIGHT_BYTES 48 /* ENGINE_KEY_WEIGHT_BYTES of the server */
@@ -47,8 +48,8 @@ static uint64_t unevictable_bytes(const struct backup_limit *limit, struct backu
 int backup_limits_overfill(struct client *client, bool on, struct failure *failure)
 {
     REPLY_AUTO struct resp_reply reply = {0};
-    int st = client_call_words(client, failure, &reply, 4,
-                               (const char *[]){"BACKUP", "REPORT", "OVERFILL", on ? "ON" : "OFF"});
+    int st = retry_read_words(client, failure, &reply, 4,
+                              (const char *[]){"BACKUP", "REPORT", "OVERFILL", on ? "ON" : "OFF"});
     if (st < 0 || reply.type != RESP_REPLY_ERROR)
         return st;
     return failure_set(failure, ST_DENIED, "%s",

@@ -1,5 +1,7 @@
 #include "backup/backup_probe.h"
 
+#include "client/retry.h"
+
 static int send_batch(struct backup_probe *p, struct client *client, struct failure *failure)
 {
     struct slice words[1 + BACKUP_PROBE_KEYS_MAX] = {slice_str("EXISTS")};
@@ -9,7 +11,7 @@ static int send_batch(struct backup_probe *p, struct client *client, struct fail
     const uint8_t *key = p->bytes.len > 0 ? p->bytes.data : (const uint8_t *)"";
     for (size_t i = 0; i < p->count; key += p->lengths[i++])
         words[1 + i] = slice_make(key, p->lengths[i]);
-    int st = client_call(client, 1 + p->count, words, failure, &reply);
+    int st = retry_read(client, 1 + p->count, words, failure, &reply);
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)

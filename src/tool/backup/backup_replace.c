@@ -86,8 +86,8 @@ static int check_rights(struct client *client, const struct backup_replace *r,
 static int ask(struct client *client, const char *first, const char *second,
                struct failure *failure, struct resp_reply *reply)
 {
-    int st = client_call_words(client, failure, reply, second != NULL ? 2 : 1,
-                               (const char *[]){first, second});
+    int st = retry_read_words(client, failure, reply, second != NULL ? 2 : 1,
+                              (const char *[]){first, second});
     if (st == 0 && reply->type == RESP_REPLY_ERROR)
         st = failure_set(failure, ST_DENIED, UNCHANGED "the free space can't be checked: %s%s",
                          (const char *)reply->data, client_advice(reply));
@@ -274,7 +274,7 @@ int backup_replace_try_writes(struct client *client, const struct backup_target 
         if (st == 0)
             st = failure_set(failure, ST_DENIED, "%.400s%s", (const char *)reply.data,
                              client_advice(&reply));
-        if (may_pass && t->members_alive >= needed)
+        if (may_pass && client->retries && t->members_alive >= needed)
             st = retry_reconnect(&retry, client, false, failure); /* a late deletion is harmless */
     }
     const struct failure why = *failure;
@@ -335,7 +335,11 @@ int backup_replace_check(struct client *client, struct backup_replace *r, struct
         return failure_set(failure, ST_INVALID,
                            UNCHANGED
                            "--replace would delete keys that a partial backup lacks. Use --merge.");
+    struct retry retry = {.timeout_ms = client->timeout_ms};
     int st = check_rights(client, r, failure);
+    while (retry_is_loss(st) && client->retries &&
+           (st = retry_reconnect(&retry, client, false, failure)) == 0)
+        st = check_rights(client, r, failure); /* from its MULTI, or a command would run */
     if (st == 0)
         st = count_keys(client, name, failure, &keys);
     double replaced = keys < r->keys ? (double)keys / (double)r->keys : 1;

@@ -285,10 +285,10 @@ static int plan_replace(struct restore *r, struct failure *failure)
 int backup_restore_plan(struct restore *r, struct failure *failure)
 {
     struct failure refusal;
+    r->target = backup_target_learn(r->client);
     int allowed = check_allowed(r, &refusal), st = 0;
     if (allowed == 0 || (allowed == ST_EXISTS && r->options->dry_run)) {
         r->ahead_ms = find_ahead_ms(r->client);
-        r->target = backup_target_learn(r->client);
         r->target.conditional = r->options->only.missing;
         for (size_t i = 0; i < r->m->keyspace_count && st == 0; i++)
             st = plan_keyspace(r, i, failure);

@@ -257,8 +257,6 @@ int backup_restore_rows(struct restore *r, size_t i, bool nodes, struct failure 
     const struct backup_walk walk = {.nodes = nodes, .row = nodes ? put_node : put_key, .ctx = r};
     r->plan = &r->plans[i];
     lanes_follow(r);
-    for (unsigned n = 0; n < BACKUP_LANES && !r->target.clustered; n++)
-        sink_set_standalone(r->lanes[n].sink);
     int st = 0;
     for (unsigned n = 0; n < BACKUP_LANES && r->plan->overfills && st == 0; n++)
         st = backup_limits_overfill(r->lanes[n].client, true, failure);

@@ -27,7 +27,7 @@ static int tell_one(struct client *client, const struct backup_target *t,
 {
     struct resp_reply now;
     int st =
-        client_call_words(client, failure, &now, 3, (const char *[]){"CLUSTER", "GET", s->name});
+        retry_read_words(client, failure, &now, 3, (const char *[]){"CLUSTER", "GET", s->name});
     if (st < 0)
         return st;
     bool known = now.type != RESP_REPLY_ERROR && now.data != NULL;

@@ -9,6 +9,7 @@
 #include "client/fields.h"
 #include "client/keyspaces.h"
 #include "client/quote.h"
+#include "client/retry.h"
 
 #define WORDS_BYTES     20 /* command overhead: SET, PXAT and a time */
 #define KEY_SHOWN_BYTES 60
@@ -17,7 +18,7 @@ static void learn_cluster(struct client *client, struct backup_target *t)
 {
     struct failure ignored;
     struct resp_reply reply;
-    if (client_call_words(client, &ignored, &reply, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)
+    if (retry_read_words(client, &ignored, &reply, 2, (const char *[]){"CLUSTER", "STATUS"}) < 0)
         return;
     for (size_t i = 0; i < fields_count(&reply, "members"); i++) {
         const struct resp_reply *member = fields_item(&reply, "members", i);
@@ -36,18 +37,21 @@ static void learn_cluster(struct client *client, struct backup_target *t)
 
 struct backup_target backup_target_learn(struct client *client)
 {
+    client->retries = true;
     struct backup_target t = {
         .limits = limits_learn(client), .clustered = true, .command_bytes_max = UINT64_MAX};
     struct failure ignored; /* the next request will fail too */
     struct resp_reply reply;
-    if (client_call_words(client, &ignored, &reply, 1, (const char *[]){"HELLO"}) < 0)
+    if (retry_read_words(client, &ignored, &reply, 1, (const char *[]){"HELLO"}) < 0)
         return t;
     t.clustered = reply.type == RESP_REPLY_ERROR || client_hello_clustered(&reply);
     resp_reply_free(&reply);
+    client->retries &= t.clustered;
     if (!t.clustered)
         return t;
     limits_learn_one(client, "cluster-command-bytes-max", &t.command_bytes_max);
     learn_cluster(client, &t);
+    client->retries &= t.members == 0 || 2 * t.members_alive > t.members;
     struct backup_target_keyspace zero = {0};
     if (backup_target_keyspace(client, "0", &ignored, &zero) == 0) {
         t.replicas = zero.replicas;
@@ -68,7 +72,7 @@ int backup_target_keyspace(struct client *client, const char *name, struct failu
 {
     struct resp_reply reply;
     int st =
-        client_call_words(client, failure, &reply, 3, (const char *[]){"KEYSPACE", "INFO", name});
+        retry_read_words(client, failure, &reply, 3, (const char *[]){"KEYSPACE", "INFO", name});
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)
@@ -185,7 +189,7 @@ int backup_target_check_collections(struct client *client, const char *name, boo
                            "backup has hashes, lists, sets, sorted sets or streams for it, which "
                            "need a strong one. Name a new or strong keyspace with -n and --into.",
                            name);
-    int st = client_call_words(
+    int st = retry_read_words(
         client, failure, &reply, 3,
         (const char *[]){"COMMAND", "INFO", field_ttls ? "HEXPIRE" : "RESTOREROWS"});
     if (st < 0)

@@ -29,7 +29,9 @@ struct backup_target_keyspace {
     bool spreading;                 /* its home is being copied to all partitions */
 };
 
-/* Queries the server. Limits that it does not report count as unlimited. */
+/* Queries the server. Limits that it does not report count as unlimited.
+ * Sets client->retries, except for a standalone server, which may return without the keys that it
+ * has acknowledged, and for a cluster of which no majority is reachable. */
 struct backup_target backup_target_learn(struct client *client);
 /* Returns ST_NOTFOUND if the target has no such keyspace. */
 int backup_target_keyspace(struct client *client, const char *name, struct failure *failure,

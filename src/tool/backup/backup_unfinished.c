@@ -19,7 +19,7 @@ int backup_unfinished_get(struct client *client, struct failure *failure,
                           struct backup_unfinished *ret_unfinished)
 {
     struct resp_reply reply;
-    int st = client_call_words(client, failure, &reply, 2, (const char *[]){"INFO", "torc"});
+    int st = retry_read_words(client, failure, &reply, 2, (const char *[]){"INFO", "torc"});
     if (st < 0)
         return st;
     *ret_unfinished = (struct backup_unfinished){

@@ -20,12 +20,12 @@ static int list_users(struct client *client, struct failure *failure, struct buf
 {
     BUFFER_AUTO struct buffer users = {0};
     struct resp_reply reply = {0};
-    int st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "USERS"});
+    int st = retry_read_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "USERS"});
     bool plain = st == 0 && reply.type == RESP_REPLY_ERROR && !retry_helps(&reply);
     if (plain) {
         resp_reply_free(&reply);
         reply = (struct resp_reply){0};
-        st = client_call_words(client, failure, &reply, 2, (const char *[]){"ACL", "LIST"});
+        st = retry_read_words(client, failure, &reply, 2, (const char *[]){"ACL", "LIST"});
     }
     if (st == 0 && reply.type != RESP_REPLY_ARRAY)
         st = refused(&reply, slice_str("users can't be read"), failure);
@@ -118,7 +118,7 @@ static int put_user(struct client *client, struct slice name, struct slice rules
             words[count++] = word;
     }
     struct resp_reply reply = {0};
-    int st = client_call(client, count, words, failure, &reply);
+    int st = retry_call(client, count, words, failure, &reply);
     if (st == 0 && reply.type == RESP_REPLY_ERROR)
         st = refused(&reply, name, failure);
     resp_reply_free(&reply);
@@ -159,7 +159,7 @@ int backup_users_put(struct client *client, struct slice users, struct failure *
 {
     struct resp_reply own = {0};
     unsigned count = 0;
-    int st = client_call_words(client, failure, &own, 2, (const char *[]){"ACL", "WHOAMI"});
+    int st = retry_read_words(client, failure, &own, 2, (const char *[]){"ACL", "WHOAMI"});
     if (st == 0 && own.type == RESP_REPLY_ERROR)
         st = refused(&own, slice_str("users can't be made"), failure);
     for (unsigned turn = 0; turn < 3; turn++) {

@@ -20,6 +20,7 @@ struct client {
     char level[CLIENT_LEVEL_BYTES]; /* CONSISTENCY, said at each connect; "": the default */
     int protocol;                   /* 2 or 3 wanted; 2 when the server knows no HELLO */
     bool interactive; /* a person can still log in and select what could not be at connect */
+    bool retries;     /* see retry_call() */
     uint64_t timeout_ms;
     struct connection *connection; /* NULL: not connected */
 };

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "base/number.h"
 #include "client/fields.h"
+#include "client/retry.h"
 
 #define NAME_OF_NUMBER "db%s" /* name of the keyspace created for a database above 15 */
 
@@ -50,7 +51,7 @@ static void add_info(struct keyspaces *list, struct slice text)
 static int list_databases(struct client *client, struct failure *failure, struct keyspaces *list)
 {
     struct resp_reply reply;
-    int st = client_call_words(client, failure, &reply, 2, (const char *[]){"INFO", "keyspace"});
+    int st = retry_read_words(client, failure, &reply, 2, (const char *[]){"INFO", "keyspace"});
     if (st < 0)
         return st;
     if (reply.data != NULL && reply.type != RESP_REPLY_ERROR)
@@ -67,7 +68,7 @@ static int add_counted(struct client *client, struct slice name, struct failure 
 {
     struct slice argv[] = {slice_str("KEYSPACE"), slice_str("INFO"), name};
     struct resp_reply reply;
-    int st = client_call(client, 3, argv, failure, &reply);
+    int st = retry_read(client, 3, argv, failure, &reply);
     if (st < 0)
         return st;
     int64_t keys = reply.type == RESP_REPLY_ERROR ? 0 : fields_int(&reply, "keys", 0);
@@ -86,7 +87,7 @@ int keyspaces_list(struct client *client, bool count, struct failure *failure,
 {
     struct keyspaces list = {0};
     struct resp_reply reply;
-    int st = client_call_words(client, failure, &reply, 2, (const char *[]){"KEYSPACE", "LIST"});
+    int st = retry_read_words(client, failure, &reply, 2, (const char *[]){"KEYSPACE", "LIST"});
     if (st < 0)
         return st;
     bool unknown = reply.type == RESP_REPLY_ERROR &&
@@ -148,14 +149,14 @@ int keyspaces_check_limit(struct client *client, struct failure *failure, bool *
 {
     REPLY_AUTO struct resp_reply list = {0}, info = {0};
     char size[NUMBER_SIZE_TEXT_BYTES];
-    int st = client_call_words(client, failure, &list, 3,
-                               (const char *[]){"KEYSPACE", "LIST", "DETAILS"});
+    int st = retry_read_words(client, failure, &list, 3,
+                              (const char *[]){"KEYSPACE", "LIST", "DETAILS"});
     const struct resp_reply *details = keyspaces_details(client, &list);
     const char *name = fields_text(details, "name"), *policy = fields_text(details, "policy");
     bool is_quota = strcmp(policy, "noeviction") == 0;
     if (is_quota)
-        st = client_call_words(client, failure, &info, 3,
-                               (const char *[]){"KEYSPACE", "INFO", name});
+        st =
+            retry_read_words(client, failure, &info, 3, (const char *[]){"KEYSPACE", "INFO", name});
     int64_t limit = fields_int(&info, "maxsize", 0);
     if (fields_int(&info, "size", 0) > limit) /* in the words of a refused write */
         return failure_set(failure, ST_DENIED,
@@ -174,12 +175,12 @@ static int ask(struct client *client, const char *word, const char *name, struct
     bool select = strcmp(word, "SELECT") == 0, numbered = strcmp(word, "DB") == 0;
     char given[CLIENT_KEYSPACE_BYTES_MAX + 1];
     snprintf(given, sizeof(given), NAME_OF_NUMBER, name);
-    int st = select ? client_call_words(client, failure, &reply, 2, (const char *[]){word, name})
+    int st = select ? retry_read_words(client, failure, &reply, 2, (const char *[]){word, name})
              : numbered
-                 ? client_call_words(client, failure, &reply, 5,
-                                     (const char *[]){"KEYSPACE", "CREATE", given, word, name})
-                 : client_call_words(client, failure, &reply, 3,
-                                     (const char *[]){"KEYSPACE", word, name});
+                 ? retry_call_words(client, failure, &reply, 5,
+                                    (const char *[]){"KEYSPACE", "CREATE", given, word, name})
+                 : (strcmp(word, "USE") == 0 ? retry_read_words : retry_call_words)(
+                       client, failure, &reply, 3, (const char *[]){"KEYSPACE", word, name});
     if (st < 0)
         return st;
     if (reply.type == RESP_REPLY_ERROR)

@@ -1,6 +1,7 @@
 #include "client/limits.h"
 
 #include "base/number.h"
+#include "client/retry.h"
 
 #define KEY_BYTES_MAX   (64u << 10)
 #define VALUE_BYTES_MAX (64u << 20)
@@ -9,7 +10,7 @@ void limits_learn_one(struct client *client, const char *setting, uint64_t *limi
 {
     struct failure failure;
     struct resp_reply reply;
-    if (client_call_words(client, &failure, &reply, 3, (const char *[]){"CONFIG", "GET", setting}) <
+    if (retry_read_words(client, &failure, &reply, 3, (const char *[]){"CONFIG", "GET", setting}) <
         0)
         return;
     if (reply.count == 2 && reply.items[1].type == RESP_REPLY_STRING)

@@ -48,17 +48,29 @@ bool retry_helps(const struct resp_reply *reply)
     return class == RETRY_TEMPORARY || class == RETRY_UNCERTAIN;
 }
 
+void retry_accept_applied(struct resp_reply *reply)
+{
+    static const char *const applied[] = {
+        "ERR A node was sent before", "ERR The restore of this key with this token is over.",
+        "ERR the keyspace exists already", "ERR Library not found"};
+    for (size_t i = 0; i < ARRAY_SIZE(applied); i++)
+        if (client_error_is(reply, applied[i]))
+            reply->type = RESP_REPLY_STATUS;
+}
+
 bool retry_is_loss(int status)
 {
     return status == ST_CLOSED || status == ST_TIMEOUT || status == ST_IO;
 }
 
-/* `unsaid`: how many failures in a row are not printed. */
-static int await_turn(struct retry *r, unsigned unsaid, struct failure *failure)
+/* `is_silent`: only if it is the first failure. */
+static int await_turn(struct retry *r, bool is_silent, struct failure *failure)
 {
     if (interrupt_pending())
         return failure_set(failure, ST_AGAIN, "interrupted.");
-    if (r->failures == unsaid)
+    bool was_said = r->failures > 0 && r->is_said;
+    r->is_said = r->failures > 0 || !is_silent;
+    if (r->is_said && !was_said)
         fprintf(stderr, "torc: %s%s Trying again.\n", failure->text, failure_full_stop(failure));
     if (r->failures++ == 0)
         r->since_ms = now_ms();
@@ -71,7 +83,7 @@ static int await_turn(struct retry *r, unsigned unsaid, struct failure *failure)
 
 int retry_wait(struct retry *r, struct failure *failure)
 {
-    return await_turn(r, 0, failure);
+    return await_turn(r, false, failure);
 }
 
 /* The time limit of an uncertain write (docs/reference/guarantees.md). If the user may not ask for
@@ -103,10 +115,12 @@ int retry_reconnect(struct retry *r, struct client *client, bool is_uncertain,
                     struct failure *failure)
 {
     uint64_t failed_ms = now_ms(), late_ms = 0;
+    bool is_closed = client->connection != NULL ? connection_is_closed(client->connection)
+                                                : failure->status != ST_TIMEOUT;
     int st;
     do {
         client_disconnect(client);
-        if (await_turn(r, 1, failure) < 0)
+        if (await_turn(r, is_closed, failure) < 0)
             return failure->status;
         st = client_connect(client, failure);
         if (st == 0 && is_uncertain)
@@ -123,18 +137,25 @@ int retry_reconnect(struct retry *r, struct client *client, bool is_uncertain,
     return st;
 }
 
-int retry_call(struct client *client, size_t argc, const struct slice *argv,
-               struct failure *failure, struct resp_reply *ret_reply)
+static int call(struct client *client, bool writes, size_t argc, const struct slice *argv,
+                struct failure *failure, struct resp_reply *ret_reply)
 {
+    bool was_uncertain = false;
     for (struct retry retry = {.timeout_ms = client->timeout_ms};;) {
         struct resp_reply reply = {0};
         int st = client_call(client, argc, argv, failure, &reply);
-        bool is_due = st == 0 ? retry_helps(&reply) : retry_is_loss(st), has_reply = st == 0;
+        bool has_reply = st == 0;
+        bool is_due = client->retries && (has_reply ? retry_helps(&reply) : retry_is_loss(st));
+        bool is_uncertain = writes && retry_class_of(&reply) != RETRY_TEMPORARY;
+        if (was_uncertain)
+            retry_accept_applied(&reply);
         if (is_due && has_reply)
             failure_set(failure, ST_CLOSED, "the server answers: %s", (const char *)reply.data);
-        if (is_due)
-            st =
-                retry_reconnect(&retry, client, retry_class_of(&reply) != RETRY_TEMPORARY, failure);
+        if (is_due) {
+            was_uncertain |= is_uncertain;
+            st = retry_reconnect(&retry, client, is_uncertain, failure);
+            client->retries = st == 0;
+        }
         if (has_reply && (!is_due || st == ST_CLOSED)) {
             *ret_reply = reply;
             return 0;
@@ -145,11 +166,35 @@ int retry_call(struct client *client, size_t argc, const struct slice *argv,
     }
 }
 
-int retry_call_words(struct client *client, struct failure *failure, struct resp_reply *ret_reply,
-                     size_t argc, const char *const *words)
+static int call_words(struct client *client, bool writes, size_t argc, const char *const *words,
+                      struct failure *failure, struct resp_reply *ret_reply)
 {
     MEM_AUTO struct slice *argv = mem_alloc(argc * sizeof(*argv));
     for (size_t i = 0; i < argc; i++)
         argv[i] = slice_str(words[i]);
-    return retry_call(client, argc, argv, failure, ret_reply);
+    return call(client, writes, argc, argv, failure, ret_reply);
+}
+
+int retry_call(struct client *client, size_t argc, const struct slice *argv,
+               struct failure *failure, struct resp_reply *ret_reply)
+{
+    return call(client, true, argc, argv, failure, ret_reply);
+}
+
+int retry_call_words(struct client *client, struct failure *failure, struct resp_reply *ret_reply,
+                     size_t argc, const char *const *words)
+{
+    return call_words(client, true, argc, words, failure, ret_reply);
+}
+
+int retry_read(struct client *client, size_t argc, const struct slice *argv,
+               struct failure *failure, struct resp_reply *ret_reply)
+{
+    return call(client, false, argc, argv, failure, ret_reply);
+}
+
+int retry_read_words(struct client *client, struct failure *failure, struct resp_reply *ret_reply,
+                     size_t argc, const char *const *words)
+{
+    return call_words(client, false, argc, words, failure, ret_reply);
 }

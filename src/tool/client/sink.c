@@ -49,7 +49,7 @@ struct sink {
     size_t answered_bytes;
     bool lacks_start; /* that record was too long to keep */
     struct retry retry;
-    bool rereads, ends_at_loss;
+    bool rereads;
     bool is_full; /* -OOM has ended the run */
     /* The keyspace that was written last, named as in struct client: */
     int keyspace;
@@ -110,11 +110,6 @@ void sink_reset(struct sink *s)
 void sink_set_rereading(struct sink *s)
 {
     s->rereads = true;
-}
-
-void sink_set_standalone(struct sink *s)
-{
-    s->ends_at_loss = true;
 }
 
 void sink_spoil(struct sink *s, struct slice error)
@@ -185,11 +180,8 @@ static int receive(struct sink *s, struct request *r, bool waits, struct failure
     int st = (waits ? connection_receive : connection_try_receive)(s->client->connection, failure,
                                                                    &r->reply);
     r->has_reply = st == 0;
-    /* RESTOREROWS answers so if the earlier attempt was applied. */
-    if (r->was_uncertain &&
-        (client_error_is(&r->reply, "ERR A node was sent before") ||
-         client_error_is(&r->reply, "ERR The restore of this key with this token is over.")))
-        r->reply.type = RESP_REPLY_STATUS;
+    if (r->was_uncertain)
+        retry_accept_applied(&r->reply);
     return st;
 }
 
@@ -251,8 +243,9 @@ static int reconnect(struct sink *s, struct retry *retry, bool is_lost, bool is_
                      struct failure *failure)
 {
     retry->timeout_ms = s->client->timeout_ms;
-    int st = is_lost && s->ends_at_loss ? failure->status
-                                        : retry_reconnect(retry, s->client, is_uncertain, failure);
+    int st = is_lost && !s->client->retries
+                 ? failure->status
+                 : retry_reconnect(retry, s->client, is_uncertain, failure);
     if (st == 0 && s->ops->reconnected != NULL)
         st = s->ops->reconnected(s->ctx, failure);
     return st == ST_CLOSED ? (failure->status = ST_DENIED) : st;
@@ -289,6 +282,8 @@ static int take(struct sink *s, bool waits, struct failure *failure)
         return retry_is_loss(st) ? resend(s, true, failure) : st;
     if (retry_helps(&r->reply)) {
         refuse_writes(&r->reply, failure);
+        if (s->retry.failures == 0) /* prints it now: the other replies may take long */
+            retry_wait(&s->retry, failure);
         return resend(s, false, failure);
     }
     st = answer(s, r, &r->reply, failure);

@@ -8,6 +8,7 @@
  * - A list or stream starts again at its first step. The sink keeps SINK_BYTES_MAX of its answered
  *   steps; a longer one is refused, or the caller reads it again.
  * - A sibling whose outcome is unknown is refused, since it could be added twice.
+ * - Without client->retries, a lost connection ends the run.
  *
  * In a keyspace with SIBLINGS a write adds its value to those of the key. The reply to the first
  * SET tells whether it is one, so that needs no right beyond writing. */
@@ -46,8 +47,6 @@ void sink_free(struct sink *sink);
 /* The caller can read its records again. So one that is too long to be sent again is not refused:
  * the call fails with ST_CLOSED, and all unanswered records are forgotten. */
 void sink_set_rereading(struct sink *sink);
-/* A lost connection ends the run, since such a server may return without its last writes. */
-void sink_set_standalone(struct sink *sink);
 
 /* From now on nothing is sent. predict() answers each command: with an error's text in *error, or
  * with nothing for success. Not for sink_put_parts(). */

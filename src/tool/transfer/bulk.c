@@ -258,7 +258,7 @@ static void ask_expiry(struct bulk *b, struct resp_reply *ret_reply)
     if (b->status == 0)
         b->status = sink_finish(b->sink, b->failure);
     if (b->status == 0)
-        b->status = retry_call(b->client, ARRAY_SIZE(argv), argv, b->failure, ret_reply);
+        b->status = retry_read(b->client, ARRAY_SIZE(argv), argv, b->failure, ret_reply);
 }
 
 /* The server's `timeout` closes idle connections, and the user may lack the right to PING. */

@@ -114,7 +114,7 @@ static int begin_rdb(struct export *ex, struct client *client, struct failure *f
     REPLY_AUTO struct resp_reply dump = {0};
     if (isatty(ex->fd))
         return failure_set(failure, ST_INVALID, "RDB is binary: name a file, or pipe the output.");
-    int st = retry_call_words(client, failure, &dump, 2, (const char *[]){"FUNCTION", "DUMP"});
+    int st = retry_read_words(client, failure, &dump, 2, (const char *[]){"FUNCTION", "DUMP"});
     if (retry_helps(&dump))
         return failure_set(failure, ST_CLOSED, "the server refuses FUNCTION DUMP: %s",
                            (const char *)dump.data);
@@ -136,8 +136,8 @@ static int select_rdb(struct export *ex, struct client *client, struct failure *
     int64_t database = client->keyspace;
     int st = 0;
     if (ex->args->all && client->keyspace_name[0] != '\0') {
-        st = client_call_words(client, failure, &list, 3,
-                               (const char *[]){"KEYSPACE", "LIST", "DETAILS"});
+        st = retry_read_words(client, failure, &list, 3,
+                              (const char *[]){"KEYSPACE", "LIST", "DETAILS"});
         database = fields_int(keyspaces_details(client, &list), "db", -1);
     }
     ex->lacks_number = database < 0;
@@ -266,19 +266,15 @@ static int close_output(struct export *ex, int st, struct failure *failure)
 
 static int export_current(struct export *ex, struct client *client, struct failure *failure)
 {
-    REPLY_AUTO struct resp_reply hello = {0};
     struct scan_repeats repeats = {.retry.timeout_ms = client->timeout_ms};
-    int st = client_call_words(client, failure, &hello, 1, (const char *[]){"HELLO"});
-    /* A standalone server has no failover, and may return without its keys. */
     const struct scan_from from = {.client = client,
-                                   .repeats = client_hello_clustered(&hello) ? &repeats : NULL,
+                                   .repeats = client->retries ? &repeats : NULL,
                                    .name = "the server",
                                    .advice = client_advice,
                                    .is_torc = true,
                                    .retract = on_retract,
                                    .only_strings = args_format_is_table(ex->format)};
-    if (st == 0 && ex->format == FILE_RDB)
-        st = select_rdb(ex, client, failure);
+    int st = ex->format == FILE_RDB ? select_rdb(ex, client, failure) : 0;
     if (st == 0)
         st = scan_run(&from, ex->args->match, on_item, ex, &ex->counts, failure);
     buffer_free(&repeats.requests);
@@ -310,6 +306,7 @@ static int export_one(struct export *ex, struct client *client, struct failure *
     ex->estimate = ex->args->match ? 0 : scan_estimate(client);
     int st = export_current(ex, client, failure);
     struct failure why; /* the export is complete without it */
+    client->retries = false;
     if (st == 0 && keyspaces_list(client, true, &why, &ex->others) < 0)
         fprintf(stderr, "torc: whether other keyspaces hold keys is not known: %s\n", why.text);
     keyspaces_current(client, own);
@@ -322,7 +319,10 @@ static int export_one(struct export *ex, struct client *client, struct failure *
 
 static int run(struct export *ex, struct client *client, struct failure *failure)
 {
-    int st = client_connect(client, failure);
+    REPLY_AUTO struct resp_reply hello = {0};
+    int st = client_call_words(client, failure, &hello, 1, (const char *[]){"HELLO"});
+    /* A standalone server has no failover, and may return without its keys. */
+    client->retries = client_hello_clustered(&hello);
     if (st == 0)
         st = open_output(ex, failure);
     if (st < 0)

@@ -404,7 +404,8 @@ static int seek_unanswered(struct import *im, struct failure *failure)
 /* After a failure that the sink could not retry: back to the first record that was not answered. */
 static int start_again(struct import *im, struct failure *failure)
 {
-    if (input_bytes(im->input) == 0 || retry_reconnect(&im->retry, im->client, false, failure) < 0)
+    if (input_bytes(im->input) == 0 || !im->client->retries ||
+        retry_reconnect(&im->retry, im->client, false, failure) < 0)
         return failure->status;
     sink_reset(im->sink);
     return seek_unanswered(im, failure);
@@ -642,6 +643,7 @@ int import_run(const struct args *args, struct client *client)
     if (strstr(args->operands[0], "://") != NULL)
         return migrate_redis_run(args, client);
     interrupt_install();
+    client->retries = !args->dry_run;
     static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
     struct import im = {
         .args = args,

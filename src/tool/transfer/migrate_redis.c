@@ -286,6 +286,7 @@ int migrate_redis_run(const struct args *args, struct client *target)
         return CLI_ERROR;
     }
     interrupt_install();
+    target->retries = !args->dry_run;
     static const struct sink_ops ops = {.stored = on_stored, .refused = on_refused};
     struct migration m = {
         .args = args,

@@ -63,7 +63,7 @@ int witness_check(struct witness *w, struct sink *sink, struct slice key, struct
     if (!w->may_evict || w->expected == 0)
         return 0;
     const struct slice read[] = {slice_str(reads[w->kind]), key, buffer_slice(&w->member)};
-    int st = retry_call(w->client, goes_by_length(w->kind) ? 2 : 3, read, failure, &found);
+    int st = retry_read(w->client, goes_by_length(w->kind) ? 2 : 3, read, failure, &found);
     if (found.type == RESP_REPLY_ERROR && !client_error_is(&found, "NOPERM"))
         sink_spoil(sink, resp_reply_text(&found));
     bool lacks = found.type == RESP_REPLY_NIL ||
