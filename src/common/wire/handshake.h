@@ -42,7 +42,7 @@
     X(DESTINATION, "destination", "another node than expected is at this address")             \
     X(SECRET, "secret", "the cluster secrets differ")                                          \
     X(BOOT, "boot", "a later incarnation of the node, or a copy of it, has connected already") \
-    X(BUSY, "busy", "too many links")                                                          \
+    X(BUSY, "busy", "too many links, or those from before a restart have not ended yet")       \
     X(CLIENTS, "clients", "this is a client port: name the node's peer port")
 
 enum handshake_refusal {

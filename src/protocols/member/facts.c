@@ -184,7 +184,8 @@ bool member_rival_is_copy(const struct member_core *c, struct peer *p, uint64_t 
         p->rival_nonce = nonce;
         p->rival_us = member_now_us(c);
     }
-    return member_now_us(c) - p->rival_us >= MEMBER_RUNS_LAG_US;
+    return member_now_us(c) - p->rival_us >= MEMBER_RUNS_LAG_US &&
+           c->answers(c->ctx, p->m.id, p->m.nonce);
 }
 
 int member_fact_alive(struct member_core *c, const struct member_message_alive *a)

@@ -99,6 +99,7 @@ int member_create(const struct member_start *start, struct member_core **ret_cor
     c->mac = start->mac;
     c->removed = start->removed;
     c->runs = start->runs;
+    c->answers = start->answers;
     c->ctx = start->ctx;
     c->prng = prng_make(start->seed);
     c->clock = wall_judge_resume(start->clock_kept, start->now_us);

@@ -36,7 +36,7 @@
 #include "wire/member_message.h"
 
 #define MEMBER_SEEDS_MAX   16
-#define MEMBER_RUNS_LAG_US 4000000 /* see member_start.runs */
+#define MEMBER_RUNS_LAG_US 4000000 /* see member_start.answers */
 
 struct member_core;
 
@@ -90,9 +90,11 @@ struct member_start {
     /* Whether the cluster removed this node for good; NULL: none was. */
     bool (*removed)(void *ctx, uint64_t node);
     /* Whether that process of the node runs; NULL: nobody knows. While it does no later life of the
-     * node is believed. It may stay true for MEMBER_RUNS_LAG_US after the process has ended, so the
-     * later one is reported as a copy only after that time. */
+     * node is believed. It stays true for a while after the process has ended. */
     bool (*runs)(void *ctx, uint64_t node, uint64_t nonce);
+    /* Whether that process has answered a question that `runs` has sent it. The later one is
+     * reported as a copy only then, and only after MEMBER_RUNS_LAG_US. Required with `runs`. */
+    bool (*answers)(void *ctx, uint64_t node, uint64_t nonce);
     void *ctx;
 };
 

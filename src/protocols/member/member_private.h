@@ -100,6 +100,7 @@ struct member_core {
     const struct datagram_mac *mac;
     bool (*removed)(void *ctx, uint64_t node);
     bool (*runs)(void *ctx, uint64_t node, uint64_t nonce);
+    bool (*answers)(void *ctx, uint64_t node, uint64_t nonce);
     void *ctx;
     struct prng prng;
     uint64_t cluster, counter;
@@ -167,9 +168,9 @@ struct peer *member_peers_next(struct member_core *c); /* to probe; NULL: nobody
 
 /* facts.c */
 int member_fact_alive(struct member_core *c, const struct member_message_alive *a);
-/* Another process of that member than the one with this nonce surely runs. */
+/* Another process of that member than the one with this nonce seems to run. */
 bool member_runs_otherwise(const struct member_core *c, const struct peer *p, uint64_t nonce);
-/* After member_runs_otherwise(): whether that has lasted too long for a restart. */
+/* After member_runs_otherwise(): whether that can't be a restart. */
 bool member_rival_is_copy(const struct member_core *c, struct peer *p, uint64_t nonce);
 void member_fact_suspect(struct member_core *c, const struct member_message_suspect *s);
 /* synced: it came in a full sync, where the dead are only suspect. */

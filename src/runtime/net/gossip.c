@@ -73,6 +73,11 @@ static bool process_runs(void *ctx, uint64_t node, uint64_t nonce)
     return peers_hears(((const struct gossip *)ctx)->peers, node, nonce);
 }
 
+static bool process_answers(void *ctx, uint64_t node, uint64_t nonce)
+{
+    return peers_answers(((const struct gossip *)ctx)->peers, node, nonce);
+}
+
 /* --- what the core sees, to the handler --- */
 
 static enum cluster_reach reach_of(enum member_state state)
@@ -483,6 +488,7 @@ static void run_begin(struct gossip *g, const struct order *o)
         .mac = peers_datagram_mac(g->peers),
         .removed = is_removed,
         .runs = process_runs,
+        .answers = process_answers,
         .ctx = g,
     };
     start.limits.skew_ms_max = options->skew_ms_max;

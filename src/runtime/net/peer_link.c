@@ -160,7 +160,9 @@ static void on_record(struct peer_link *link, uint8_t kind, struct slice payload
                kind == SEALED_PART || kind == SEALED_LAST_PART) {
         if (link->set->ops->record(link, kind, payload) < 0)
             peer_link_close(link, PEER_LINK_GARBAGE);
-    } else if (kind != SEALED_PONG) {
+    } else if (kind == SEALED_PONG) {
+        link->ponged = true;
+    } else {
         link->set->counters.unknown++;
     }
 }
@@ -292,6 +294,12 @@ static bool ping_due(const struct peer_link *link, const struct peer_link *back)
     return overdue(link, back->heard_us, limits->ping_ms + extra_ms);
 }
 
+void peer_link_ping(struct peer_link *link)
+{
+    if (link->output_ends_us == 0 && link->head == NULL)
+        peer_link_send_empty(link, SEALED_PING);
+}
+
 void peer_link_tick(struct peer_link *link, const struct peer_link *back)
 {
     if (link->socket.closing)
@@ -302,8 +310,8 @@ void peer_link_tick(struct peer_link *link, const struct peer_link *back)
     }
     if (link->up && link->dialed && link->output_ends_us == 0 && ping_due(link, back)) {
         link->pinged_us = peer_link_now_us(link);
-        if (link->waits_us == 0 && link->head == NULL)
-            peer_link_send_empty(link, SEALED_PING);
+        if (link->waits_us == 0)
+            peer_link_ping(link);
     }
 }
 

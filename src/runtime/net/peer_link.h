@@ -100,6 +100,7 @@ struct peer_link {
     struct peer_address address;
     bool dialed, up, paused, finishing, pong_queued, signal_queued;
     bool referred;           /* `address` is the client port that led to this link */
+    bool ponged;             /* a pong has arrived */
     bool held;               /* only heartbeats and votes leave */
     bool told_end;           /* the other side was told that nothing follows */
     uint64_t output_ends_us; /* since when it takes no more output, 0: it does */
@@ -148,6 +149,8 @@ void peer_link_hold(struct peer_link *link, bool held);
 void peer_link_end_output(struct peer_link *link);
 void peer_link_close(struct peer_link *link, enum peer_link_end end);
 void peer_link_refuse(struct peer_link *link, enum handshake_refusal why); /* tells, then closes */
+/* Sends a ping, unless other output waits or the link takes no more. */
+void peer_link_ping(struct peer_link *link);
 bool peer_link_ending(const struct peer_link *link);
 
 /* Now and then: pings, and ends what is dead. back: the link from the same node, or NULL. */

@@ -144,9 +144,11 @@ bool peers_refer(const struct peers *p, int fd, struct slice first);
 void peers_first_address(const struct peers *p, struct peer_address *ret_address); /* listened on */
 struct loop *peers_loop(struct peers *p); /* for timers, on its thread */
 /* Whether this process of the node runs: its link stands, and something came over it lately. On the
- * peers' thread. A process that was killed has no link; of one whose machine died it is believed
- * for some pings more. */
+ * peers' thread. Ask only when another process claims the node: each call may send a ping, which
+ * ends the link of a killed process. One whose machine died is believed for some pings more. */
 bool peers_hears(const struct peers *p, uint64_t node, uint64_t process);
+/* Whether it has answered such a ping, which proves that both processes run. */
+bool peers_answers(const struct peers *p, uint64_t node, uint64_t process);
 /* Whether the node says that it takes TLS. On the peers' thread. */
 void peers_takes_tls(struct peers *p, uint64_t node, bool takes);
 /* From any thread. From `optional` to `required` and back, which changes no link: whether one has

@@ -321,9 +321,21 @@ static bool heard(const struct peers *p, const struct peer_link *link)
            now_us(p) < link->heard_us + silent_us;
 }
 
-static bool hears(const struct peers *p, const struct peer_link *link, uint64_t process)
+/* Like heard(), when a later process claims the same node. What arrives proves little then: a host
+ * goes on sending what a killed process had written, which takes long over a narrow link. So this
+ * pings the accepted link. Such a host answers with a reset, and a process with a pong. */
+static bool still_runs(const struct peers *p, struct peer_link *link)
 {
-    return heard(p, link) && link->handshake.peer.process == process;
+    if (!heard(p, link))
+        return false;
+    if (!link->dialed)
+        peer_link_ping(link);
+    return true;
+}
+
+static bool hears(const struct peers *p, struct peer_link *link, uint64_t process)
+{
+    return link != NULL && link->handshake.peer.process == process && still_runs(p, link);
 }
 
 bool peers_hears(const struct peers *p, uint64_t node, uint64_t process)
@@ -331,6 +343,18 @@ bool peers_hears(const struct peers *p, uint64_t node, uint64_t process)
     const struct peer *peer = map64_get(p->nodes, node);
     return peer != NULL && (hears(p, peer->in, process) || hears(p, peer->out, process) ||
                             hears(p, peer->call, process));
+}
+
+/* Only still_runs() pings accepted links, so their pongs were sent after a later process began. */
+static bool answers(const struct peer_link *link, uint64_t process)
+{
+    return link != NULL && link->handshake.peer.process == process && link->ponged;
+}
+
+bool peers_answers(const struct peers *p, uint64_t node, uint64_t process)
+{
+    const struct peer *peer = map64_get(p->nodes, node);
+    return peer != NULL && (answers(peer->in, process) || answers(peer->call, process));
 }
 
 /* What is not read is not silent. */
@@ -351,15 +375,16 @@ uint64_t peers_linked_us(const struct peers *p, uint64_t node)
     return peer != NULL ? peer->linked_us : 0;
 }
 
-static bool earlier_heard(const struct peers *p, const struct peer_link *link,
+static bool earlier_heard(const struct peers *p, struct peer_link *link,
                           const struct handshake_id *life)
 {
-    return heard(p, link) && link->handshake.peer.process != life->process &&
-           link->handshake.peer.boot < life->boot;
+    return link != NULL && link->handshake.peer.process != life->process &&
+           link->handshake.peer.boot < life->boot && still_runs(p, link);
 }
 
 /* Of two lives the later one counts, unless the earlier one goes on: then it is a copy's. Two
- * processes in one life are a node and its copy, too. */
+ * processes in one life are a node and its copy, too. A process that is called a copy exits, so
+ * until the earlier one has answered, the later one is only told to try again. */
 static enum handshake_refusal judge_life(const struct peers *p, const struct peer *peer,
                                          const struct handshake_id *life)
 {
@@ -369,7 +394,8 @@ static enum handshake_refusal judge_life(const struct peers *p, const struct pee
         return HANDSHAKE_REFUSED_CLONE;
     if (earlier_heard(p, peer->in, life) || earlier_heard(p, peer->out, life) ||
         earlier_heard(p, peer->call, life))
-        return HANDSHAKE_REFUSED_CLONE;
+        return peers_answers(p, peer->node, peer->process) ? HANDSHAKE_REFUSED_CLONE
+                                                           : HANDSHAKE_REFUSED_BUSY;
     return HANDSHAKE_REFUSED_NONE;
 }
 

@@ -476,6 +476,13 @@ static bool runs(void *ctx, uint64_t node, uint64_t nonce)
     return node == 2 && nonce == 100 * 2 + 1 && *(const bool *)ctx;
 }
 
+static bool answering;
+
+static bool answers(void *ctx, uint64_t node, uint64_t nonce)
+{
+    return answering && runs(ctx, node, nonce);
+}
+
 static uint64_t boot_of(unsigned at, uint64_t of)
 {
     struct member m = {0};
@@ -494,6 +501,8 @@ static void test_clone_while_it_runs(void **state)
     rig_down(&rig, 1);
     struct member_start first = rig_start(&rig, 1), copy;
     first.runs = runs;
+    first.answers = answers;
+    answering = true;
     first.removed = NULL;
     first.ctx = &running;
     assert_int_equal(member_create(&first, &rig.cores[1]), 0);
@@ -506,7 +515,12 @@ static void test_clone_while_it_runs(void **state)
     rig_run(&rig, 3000); /* so far it may be a restart, whose earlier links have not timed out */
     assert_int_equal(rig.refused[1], 0);
     assert_int_equal(rig.refused[3], 0);
-    rig_run(&rig, 5000);
+    answering = false; /* what arrives may have been sent before a kill */
+    rig_run(&rig, 10000);
+    assert_int_equal(rig.refused[1], 0);
+    assert_int_equal(rig.refused[3], 0);
+    answering = true;
+    rig_run(&rig, 15000);
     expect_refused(1, MEMBER_REFUSED_DUPLICATE, false);
     expect_refused(3, MEMBER_REFUSED_DUPLICATE, true);
     assert_int_equal(boot_of(1, 2), 1);

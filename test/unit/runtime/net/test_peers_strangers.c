@@ -97,7 +97,8 @@ static void test_lives(void **state)
         enum handshake_refusal why;
     } rows[] = {{5, 78, HANDSHAKE_REFUSED_CLONE},
                 {4, 77, HANDSHAKE_REFUSED_BOOT},
-                {6, 78, HANDSHAKE_REFUSED_CLONE}}; /* the previous boot is still connected */
+                {6, 78, HANDSHAKE_REFUSED_BUSY},   /* the previous boot is still connected, */
+                {6, 78, HANDSHAKE_REFUSED_CLONE}}; /* and has answered since */
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         uint8_t message[HANDSHAKE_BYTES], reply[HANDSHAKE_BYTES];
         bool has_reply;
@@ -111,6 +112,12 @@ static void test_lives(void **state)
         assert_int_equal(third.shake.refusal, rows[i].why);
         assert_true(hand_closed(&third));
         close(third.fd);
+        if (rows[i].why != HANDSHAKE_REFUSED_BUSY)
+            continue;
+        assert_int_equal(hand_receive(&second), SEALED_PING);
+        hand_send(&second, SEALED_PONG, slice_make(NULL, 0));
+        hand_send(&second, SEALED_PING, slice_make(NULL, 0));
+        assert_int_equal(hand_receive(&second), SEALED_PONG); /* so the answer was read */
     }
     id.boot = 6;
     id.process = 77;
