@@ -374,7 +374,7 @@ const char *admit_write_refusal(struct call *c, uint64_t bytes, bool waited, uin
         *ret_wait_us = WRITE_RETRY_US;
         return NULL;
     default:
-        return MISCONF_TEXT;
+        return node_deleted(c->node) ? DELETED_TEXT : MISCONF_TEXT;
     }
     uint64_t pressure = pressure_of(c);
     if (unlikely(pressure > 0) && !waited) {

@@ -16,6 +16,9 @@
 #define MISCONF_TEXT                                                                   \
     "MISCONF flushing to the cold tier fails, see the log: writes stop, reads go on; " \
     "what was acknowledged is in the commit log. Fix the disk and restart"
+#define DELETED_TEXT                                                                            \
+    "MISCONF the data directory was deleted: writes stop, reads go on. Do not stop the server " \
+    "before you have followed torc status"
 #define NOT_EXTENDED_TEXT                                                                      \
     "TRYAGAIN the node could not extend its commit log or its clock reservation: nothing was " \
     "carried out. If this lasts, see the server's log"

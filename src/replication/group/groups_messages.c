@@ -190,6 +190,19 @@ static bool stamps_possible(const struct message_append *append)
     return true;
 }
 
+/* A node whose directory is deleted must not acknowledge commands. It takes the other entries,
+ * since a leader needs those committed to serve reads. */
+static bool brings_commands(const struct message_append *append)
+{
+    struct message_entries entries = append->entries;
+    struct raft_entry entry;
+    for (uint64_t index = append->prev_index;
+         message_entries_next(&entries, ++index, &entry) == ST_OK;)
+        if (entry.type == RAFT_COMMAND && entry.data.len > GROUP_ENTRY_HEAD_BYTES)
+            return true;
+    return false;
+}
+
 static void message_in(struct groups *gs, uint64_t from, const struct raft_message *message)
 {
     struct group *g = groups_find(gs, message->group);
@@ -203,7 +216,9 @@ static void message_in(struct groups *gs, uint64_t from, const struct raft_messa
         gs->counters.dropped_malformed++;
         return;
     }
-    if (!groups_room(gs, bytes)) {
+    if (!groups_room(gs, bytes) ||
+        (unlikely(node_deleted(gs->shard->node)) && message->code == MESSAGE_APPEND &&
+         brings_commands(&message->append))) {
         gs->counters.dropped_room++;
         return;
     }

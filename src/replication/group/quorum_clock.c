@@ -86,6 +86,8 @@ int quorum_may_write(struct quorum *q, uint64_t bytes)
     struct shard *s = quorum_shard(q);
     if (q->of->clock.bad)
         return ST_CLOSED; /* its stamps would win over later writes, or be refused */
+    if (unlikely(node_deleted(s->node)))
+        return ST_CLOSED;
     uint64_t next = hlc_stamp(groups_stamp_ms(q->of), 0), last = s->quorum_clock.last;
     if (next < last || next > s->quorum_clock.reserved)
         next = last;

@@ -54,7 +54,7 @@ static bool frees(const struct raft_message *message)
 static bool takes_rows(const struct groups *gs, const struct raft_message *message)
 {
     struct shard *s = gs->shard;
-    return likely(shard_pressure_status(s) == 0) &&
+    return likely(shard_pressure_status(s) == 0) && likely(!node_deleted(s->node)) &&
            (likely(shard_may_grow(s, puts_bytes(message)) != ST_NOSPACE) || frees(message));
 }
 

@@ -93,5 +93,6 @@ bool quorum_clock_refuses(const struct quorum *q, uint64_t node);
  * meanwhile. With quorum_deafen() the replica also drops other owners' writes, which are resent. */
 int quorum_hold(struct quorum *q, struct group_hold *h);
 void quorum_deafen(struct quorum *q, bool deaf);
-/* Like shard_may_write(). ST_CLOSED: this node's clock is off, so another owner must coordinate. */
+/* Like shard_may_write(). ST_CLOSED: this node's clock is off or its directory is deleted, so
+ * another owner must coordinate. */
 int quorum_may_write(struct quorum *q, uint64_t bytes);

@@ -241,6 +241,7 @@ struct node {
     bool freed;            /* a delete was asked for since the disk last had room; relaxed atomic */
     bool disk_hung;        /* atomic: node_disk_hung() */
     bool unwritable;       /* atomic: node_unwritable() */
+    bool deleted;          /* atomic: node_deleted() */
     bool etcd_deleted;     /* the store that the etcd port served is gone; relaxed atomic */
     uint8_t audit;         /* enum node_audit; relaxed atomic */
     uint8_t door;          /* not 0: rules say whom `default` is; relaxed atomic, as is: */
@@ -396,10 +397,16 @@ static inline bool node_disk_hung(const struct node *node)
     return __atomic_load_n(&node->disk_hung, __ATOMIC_RELAXED);
 }
 
-/* Damage keeps the cold tier from taking writes: nothing is flushed, and no replica is rebuilt. */
+/* The data directory was deleted, so no restart finds what is written. This never ends. */
+static inline bool node_deleted(const struct node *node)
+{
+    return __atomic_load_n(&node->deleted, __ATOMIC_RELAXED);
+}
+
+/* The cold tier is damaged or deleted: nothing is flushed, and no replica is rebuilt. */
 static inline bool node_unwritable(const struct node *node)
 {
-    return __atomic_load_n(&node->unwritable, __ATOMIC_RELAXED);
+    return __atomic_load_n(&node->unwritable, __ATOMIC_RELAXED) || node_deleted(node);
 }
 
 /* For one of these two reasons the node leads nothing, and counts for no majority. */

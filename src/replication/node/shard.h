@@ -149,8 +149,8 @@ int shard_read(struct shard *s, const struct key *key, struct record *ret_record
  * SHARD_WRITE_BYTES for each write after the first: 0, ST_NOSPACE (disk full: answer DISKFULL),
  * ST_NOMEM (nothing is kept on disk and memory is full: only what frees some may be executed),
  * ST_AGAIN (back-pressure: park the client, try again), ST_TIMEOUT (the log or the clock's
- * reservation can't be extended, although the disk has space). Asked before the first write of a
- * command.
+ * reservation can't be extended, although the disk has space), ST_NOTFOUND (node_deleted()).
+ * Asked before the first write of a command.
  */
 int shard_may_write(struct shard *s, uint64_t bytes);
 /* Whether data may grow by so many bytes: 0, ST_NOSPACE (what is left of the disk is kept for

@@ -1,7 +1,9 @@
 #include "host/committer.h"
 
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -9,6 +11,7 @@
 #include "base/mem.h"
 #include "base/status.h"
 #include "host/committer_private.h"
+#include "host/disk_posix.h"
 #include "host/log_file.h"
 #include "net/os.h"
 #include "net/thread.h"
@@ -264,6 +267,20 @@ void committer_stats(struct committer *c, struct committer_stats *ret_stats)
     ret_stats->end_lsn = log_end_lsn(c->log);
     ret_stats->synced_lsn = log_synced_lsn(c->log);
     pthread_mutex_unlock(&c->lock);
+}
+
+bool committer_log_deleted(struct committer *c)
+{
+    char name[NAME_MAX + 1];
+    pthread_mutex_lock(&c->lock);
+    snprintf(name, sizeof(name), "%s", log_current_name(c->log));
+    pthread_mutex_unlock(&c->lock);
+    if (!disk_posix_lacks(c->disk, name))
+        return false;
+    pthread_mutex_lock(&c->lock); /* the log itself removes segments that it has left */
+    bool current = strcmp(name, log_current_name(c->log)) == 0;
+    pthread_mutex_unlock(&c->lock);
+    return current;
 }
 
 /* --- life --- */

@@ -101,3 +101,6 @@ struct committer_stats {
     uint64_t start_lsn, end_lsn, synced_lsn;
 };
 void committer_stats(struct committer *c, struct committer_stats *ret_stats);
+/* Whether the segment that takes the appends was deleted; writes to it still succeed. It waits for
+ * the disk, without the lock. */
+bool committer_log_deleted(struct committer *c);

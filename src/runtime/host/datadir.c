@@ -23,6 +23,7 @@
 #include "net/os.h"
 
 #define DATADIR_RESTORING "torc.restoring" /* made by `torc restore` (backup/restore.h) */
+#define TIER_ROOT_FILE    "CURRENT"        /* RocksDB replaces it only by a rename */
 
 #define META_BIRTH        "birth"
 #define META_LOG          "log"
@@ -466,6 +467,8 @@ static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
         .policy = policy,
     };
     int st = cold_tier_open(&options, reason, sizeof(reason), &dir->tier);
+    if (st == 0 && (st = disk_posix_open(path, false, &dir->tier_disk)) < 0)
+        snprintf(reason, sizeof(reason), "%s", status_text(st));
     if (st < 0)
         describe(error, "can't open the cold tier %s: %s%s", path, reason,
                  st == ST_NOSPACE ? ". The disk is full: free some space, then start again" : "");
@@ -582,13 +585,27 @@ int datadir_begin(struct datadir *dir, const struct settings *s, bool log_torn, 
     return identity_save(dir->disk, id);
 }
 
+bool datadir_deleted(struct datadir *dir, bool log_deleted)
+{
+    if (log_deleted || disk_posix_lacks(dir->tier_disk, TIER_ROOT_FILE))
+        __atomic_store_n(&dir->deleted, true, __ATOMIC_RELAXED);
+    return __atomic_load_n(&dir->deleted, __ATOMIC_RELAXED);
+}
+
+/* No start follows a deletion, so what the identity promises to the next start holds unsaved. Reads
+ * need stamps too, and go on. */
+static int identity_update(struct datadir *dir, const struct identity *next)
+{
+    return datadir_deleted(dir, false) ? 0 : identity_save(dir->disk, next);
+}
+
 int datadir_reserve(struct datadir *dir, uint64_t now_ms, uint64_t wanted, bool *ret_moved)
 {
     pthread_mutex_lock(&identity_lock);
     struct identity next = dir->identity;
     next.clock_max = identity_clock_next(&next, now_ms, wanted);
     bool moves = next.clock_max != dir->identity.clock_max;
-    int st = moves ? identity_save(dir->disk, &next) : 0;
+    int st = moves ? identity_update(dir, &next) : 0;
     *ret_moved = moves && st == 0;
     if (*ret_moved)
         dir->identity.clock_max = next.clock_max;
@@ -606,7 +623,7 @@ int datadir_upgrade(struct datadir *dir, enum identity_mark mark)
     pthread_mutex_lock(&identity_lock);
     struct identity next = dir->identity;
     bool saved = !identity_mark(&next, mark);
-    int st = saved ? 0 : identity_save(dir->disk, &next);
+    int st = saved ? 0 : identity_update(dir, &next);
     if (st == ST_NOSPACE) {
         ballast_take(&dir->ballast);
         st = identity_save(dir->disk, &next);
@@ -634,7 +651,7 @@ int datadir_end(struct datadir *dir, uint64_t last_stamp)
     dir->identity.clean = true;
     if (last_stamp != 0)
         dir->identity.clock_max = last_stamp;
-    return identity_save(dir->disk, &dir->identity);
+    return datadir_deleted(dir, false) ? ST_NOTFOUND : identity_save(dir->disk, &dir->identity);
 }
 
 void datadir_close(struct datadir *dir)
@@ -643,6 +660,7 @@ void datadir_close(struct datadir *dir)
         dir->tier->ops->close(dir->tier);
     synced_file_close(dir->log_synced);
     disk_posix_close(dir->log_disk);
+    disk_posix_close(dir->tier_disk);
     if (dir->lock_fd >= 0)
         disk_posix_unlock(dir->lock_fd);
     disk_posix_close(dir->disk);

@@ -34,7 +34,8 @@
 #define DATADIR_LOCK_FILE   "torc.lock"
 
 struct datadir {
-    struct disk *disk, *log_disk;
+    struct disk *disk, *log_disk, *tier_disk;
+    bool deleted; /* atomic: datadir_deleted() has found it so */
     int lock_fd;
     struct identity identity;
     struct synced_file *log_synced; /* may be NULL */
@@ -62,6 +63,10 @@ bool datadir_exists(const char *path);
 int datadir_open(const struct settings *s, const struct config_sizes *sizes,
                  struct tier_policy policy, unsigned cold_files, struct datadir *ret_dir,
                  char error[DATADIR_ERROR_BYTES]);
+/* Whether the cold tier was deleted since the start, or a call has said so of the log. A rename
+ * does not count. Once true it stays true, and the identity is no longer saved: another server may
+ * use the path by now. Any thread; it waits for the disk. */
+bool datadir_deleted(struct datadir *dir, bool log_deleted);
 /* Before the log is opened in a way that may accept a loss. */
 int datadir_doubt(struct datadir *dir);
 /* The log has been opened: settles life, actor and clock for this run and saves the identity. */

@@ -412,3 +412,9 @@ uint64_t disk_posix_free_bytes(const char *path)
         return UINT64_MAX / 2;
     return (uint64_t)fs.f_bavail * fs.f_frsize;
 }
+
+bool disk_posix_lacks(struct disk *disk, const char *name)
+{
+    struct stat info;
+    return fstatat(disk_fd(disk), name, &info, 0) != 0 && errno == ENOENT;
+}

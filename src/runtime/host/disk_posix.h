@@ -32,3 +32,5 @@ void disk_posix_reserve(struct disk *disk, void (*give)(void *ctx), void *ctx);
 
 /* What an ordinary user may still write there; when that is not known, plenty. */
 uint64_t disk_posix_free_bytes(const char *path);
+/* Whether the open directory surely has no such file, wherever it has been moved. */
+bool disk_posix_lacks(struct disk *disk, const char *name);

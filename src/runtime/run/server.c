@@ -50,6 +50,7 @@
 #define COLD_REWRITE_LOOK_MS_MAX 3600000
 #define FLUSH_THREADS            2
 #define TICK_MS                  100
+#define DELETION_LOOK_MS         1000
 #define DRAIN_POLL_US            1000
 #define ORDERED_IDLE_MS          600000
 #define SECOND_PORT_STEP         10 /* from the default port to the one advised for a second server */
@@ -503,6 +504,22 @@ static void damage_look(struct server *server)
     tier_alarm_publish(&server->alarm, server->dir.path, server->shared.node);
 }
 
+static void deletion_look(struct server *server)
+{
+    uint64_t now_ms = os_mono_ms();
+    if (now_ms < server->deletion_look_ms || node_deleted(server->shared.node))
+        return;
+    server->deletion_look_ms = now_ms + DELETION_LOOK_MS;
+    if (!datadir_deleted(&server->dir, committer_log_deleted(server->shared.committer)))
+        return;
+    __atomic_store_n(&server->shared.node->deleted, true, __ATOMIC_RELAXED);
+    log_event(
+        LOG_ERROR, "data_dir_deleted",
+        "path=%s text=the commit log or the cold tier was deleted: writes are refused. This "
+        "process may hold the only copy of the data, so follow torc status before you stop it",
+        server->dir.path);
+}
+
 static void tick(struct server *server)
 {
     abandoned_heartbeat(server->fronts, os_mono_us());
@@ -515,6 +532,7 @@ static void tick(struct server *server)
     __atomic_store_n(&server->shared.node->audit, (uint8_t)audit_log_look(os_mono_us()),
                      __ATOMIC_RELAXED);
     if (server->durable) {
+        deletion_look(server);
         server_advertise_tick(server);
         server_cluster_tick(server);
         clock_reserve(server);

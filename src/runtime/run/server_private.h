@@ -62,6 +62,7 @@ struct server {
     atomic_int gave_up;     /* what server_give_up() was told; 0: it was not called */
     atomic_uint cold_files; /* files that the cold tier may keep open (host/open_files.h) */
     uint64_t cold_rewrite_after_s, cold_rewrite_ms; /* as the tier was told, and when */
+    uint64_t deletion_look_ms;                      /* the next check for a deleted directory */
     uint64_t startup_bytes;                         /* of memory in use before there were data */
 
     pthread_mutex_t snapshot_lock;

@@ -437,6 +437,11 @@ bool log_needs_spare(const struct log *log)
     return spares_usual(log) < spares_ready(log) && log->spares_count < LOG_SPARES_MAX;
 }
 
+const char *log_current_name(const struct log *log)
+{
+    return log_current(log)->name;
+}
+
 bool log_lacks_spare(const struct log *log)
 {
     return spares_usual(log) < spares_least(log);

@@ -18,7 +18,7 @@ import crashes
 import names
 from mistakes import backups, checks, data, nodes, planted
 from mistakes.site import Site
-from mistakes.step import WRONG_FOLDER, Step
+from mistakes.step import Step
 from report import Failure
 
 STEPS = data.STEPS + backups.STEPS + nodes.STEPS
@@ -32,9 +32,7 @@ WITHOUT_STEP = {
 }
 
 # Mistakes that Torc does not survive yet, with what happens. The walk leaves them out, unless MISTAKES=all is set.
-PENDING = {
-    (nodes.EmptyDirectory, WRONG_FOLDER): "a server whose directory was deleted says ok, and acknowledges writes",
-}
+PENDING = {}
 
 
 def card_name(step, mistake):

@@ -53,6 +53,7 @@ enum cluster_phase {
 /* What a node says of itself in gossip (cluster_gossip.c). */
 struct cluster_meta {
     bool joins, draining, disk_short, has_reserve, disk_hung, unwritable, clients_here, cut, slow;
+    bool deleted;
     bool has_data, looked; /* looked: it knows, since it sees others */
     bool unverified;
     uint8_t expect;

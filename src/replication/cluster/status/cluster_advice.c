@@ -103,6 +103,22 @@ static void step_unwritable(struct cluster_health *h, uint64_t node, const char 
                     "CLUSTER REMOVE", name);
 }
 
+/* The node's open files may be the last copy, and they end with its process. */
+static void step_deleted(struct cluster_health *h, uint64_t node, const char *name,
+                         const struct cluster_risk *risk)
+{
+    if (risk->partitions > 0 || risk->log || has_last_copy(h, node))
+        add_step(h, node,
+                 "keep node %s running, as it may have the only copy of some data, and save the "
+                 "keys with torc export: see \"A deleted data directory\" in the manual",
+                 name);
+    else
+        set_command(add_step(h, node,
+                             "stop node %s, remove it, and start it with an empty data directory",
+                             name),
+                    "CLUSTER REMOVE", name);
+}
+
 /* Certificate failures make nodes look cut off, so this step comes first. Returns true if TLS
  * prevents the link to `node`. */
 static bool step_tls(const struct cluster_facts *f, uint64_t node, enum env_tls tls,
@@ -137,6 +153,8 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
                     "CLUSTER MOVES", "");
     else if (cluster_look_how(f->view, m->id) != CLUSTER_ALIVE)
         step_away(f->view, h, m->id, risk);
+    else if (cluster_deleted(f, m->id))
+        step_deleted(h, m->id, name, risk);
     else if (cluster_unwritable(f, m->id))
         step_unwritable(h, m->id, name, risk);
     else if (cluster_disk_hung(f, m->id))
@@ -550,6 +568,10 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
                  "see whether the disk of this node's audit-log-file is full, or hangs");
     if (h->risks != NULL) /* NULL: this node is not a member, and knows nothing of the others */
         steps_cluster(f, links, h);
+    else if (node_deleted(f->node))
+        add_step(h, 0,
+                 "keep this server running, as it has the only copy of the data, and save the "
+                 "keys with torc export: see \"A deleted data directory\" in the manual");
     steps_recovery(f, h);
     step_damage(f, h);
     steps_restore(f, h);

@@ -23,6 +23,12 @@ bool cluster_unwritable(const struct cluster_facts *f, uint64_t node)
     return node == f->view->self ? node_unwritable(f->node) : peer != NULL && peer->unwritable;
 }
 
+bool cluster_deleted(const struct cluster_facts *f, uint64_t node)
+{
+    const struct cluster_peer *peer = cluster_view_peer(f->view, node);
+    return node == f->view->self ? node_deleted(f->node) : peer != NULL && peer->deleted;
+}
+
 bool cluster_disk_hung(const struct cluster_facts *f, uint64_t node)
 {
     return cluster_disk_failed(f, node) && !cluster_unwritable(f, node);

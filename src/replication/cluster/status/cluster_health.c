@@ -218,7 +218,12 @@ static void judge_members(const struct cluster_facts *f, struct cluster_health *
         if (!cluster_look_live(f->view, id))
             continue;
         const char *name = cluster_look_name(f->view, id);
-        if (cluster_unwritable(f, id))
+        if (cluster_deleted(f, id))
+            add_reason(
+                h, "degraded",
+                "the data directory of node %s was deleted: that node acknowledges no writes",
+                name);
+        else if (cluster_unwritable(f, id))
             add_reason(h, "degraded",
                        "the store of node %s is damaged beyond self-repair: its replicas are not "
                        "rebuilt there",
@@ -372,7 +377,9 @@ static void judge_node(const struct cluster_facts *f, bool alone, struct cluster
     else if (node_loading(f->node))
         add_reason(h, "down", "loading: %llu %s replayed so far",
                    COUNTED(replayed, "record", "records"));
-    if (alone && node_disk_hung(f->node))
+    if (alone && node_deleted(f->node))
+        add_reason(h, "down", "the data directory was deleted: writes are refused");
+    else if (alone && node_disk_hung(f->node))
         add_reason(h, "down", "the disk does not answer: nothing is acknowledged");
     else if (alone && f->node->durable && node_disk_short(f->node))
         add_reason(h, "down", "the disk is full: only deletes are accepted");

@@ -42,6 +42,7 @@ bool cluster_acks(const struct cluster_facts *f, uint64_t node); /* `node` can a
 bool cluster_disk_failed(const struct cluster_facts *f, uint64_t node); /* hung or unwritable */
 bool cluster_disk_hung(const struct cluster_facts *f, uint64_t node);
 bool cluster_unwritable(const struct cluster_facts *f, uint64_t node); /* node_unwritable() */
+bool cluster_deleted(const struct cluster_facts *f, uint64_t node);    /* node_deleted() */
 bool cluster_cut(const struct cluster_facts *f, uint64_t node); /* `node` has a broken link */
 bool cluster_disk_full(const struct cluster_facts *f, uint64_t node);
 /* Returns how far another member's clock is ahead of this node's (negative: behind). Returns 0 if

@@ -60,6 +60,7 @@ bool cluster_lack_text(const struct cluster_facts *f, uint64_t node,
              COUNTED((unsigned long long)lack.writes, "write", "writes"),
              COUNTED(lack.partitions, "partition", "partitions"),
              !cluster_look_live(f->view, node) ? "it will catch up when it is back"
+             : cluster_deleted(f, node)        ? "its data directory was deleted"
              : cluster_unwritable(f, node)     ? "its store is damaged"
                                                : "it is catching up");
     return true;

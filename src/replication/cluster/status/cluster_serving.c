@@ -68,6 +68,8 @@ static bool partitions_served(const struct cluster_facts *f, struct env *links, 
 /* Returns why this node refuses commands that another node would accept, or NULL. */
 static const char *own_fault(const struct cluster_facts *f)
 {
+    if (node_deleted(f->node))
+        return "the data directory of this node was deleted: see torc status";
     if (node_disk_hung(f->node))
         return "the disk of this node does not answer";
     if (__atomic_load_n(&f->node->audit, __ATOMIC_RELAXED) == NODE_AUDIT_REFUSES)

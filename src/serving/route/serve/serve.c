@@ -105,7 +105,7 @@ void serve_failed(struct serve_item *i, int st)
     else if (st == ST_NOSPACE)
         serve_refuse(i, DISKFULL_TEXT);
     else if (st == ST_IO)
-        serve_refuse(i, MISCONF_TEXT);
+        serve_refuse(i, node_deleted(i->batch->front->node) ? DELETED_TEXT : MISCONF_TEXT);
     else
         serve_end(i, st == ST_UNCERTAIN && !PLANTED(serve_uncertain_as_busy) ? SERVE_UNCERTAIN
                                                                              : SERVE_BUSY);
