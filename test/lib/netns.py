@@ -49,7 +49,7 @@ class Net:
     def add(self):
         i = self.count
         self.count += 1
-        space, outer, inner = self.space(i), "tv%s%d" % (self.tag, i), "ti%s%d" % (self.tag, i)
+        space, outer, inner = self.space(i), "tv%s%d" % (self.tag, i), self.device(i)
         _run("ip", "netns", "add", space)
         _run("ip", "link", "add", outer, "type", "veth", "peer", "name", inner)
         _run("ip", "link", "set", inner, "netns", space)
@@ -64,12 +64,16 @@ class Net:
     def space(self, i):
         return "torc-%s-%d" % (self.tag, i)
 
+    def device(self, i):
+        """The interface in the namespace of node i."""
+        return "ti%s%d" % (self.tag, i)
+
     def address(self, i):
         return self.addresses.get(i, self.prefix + str(i + 1))
 
     def move(self, i):
         """Node i gets an address that nobody had before, as a pod does when it is started again."""
-        inner = "ti%s%d" % (self.tag, i)
+        inner = self.device(i)
         self.moved += 1
         self.addresses[i] = self.prefix + str(100 + self.moved)
         _run("ip", "-n", self.space(i), "addr", "flush", "dev", inner)

@@ -49,14 +49,14 @@ def narrow_link(node, bytes_per_s):
 
 
 @contextlib.contextmanager
-def starved(cluster, i):
-    """The node runs for a twentieth of the time."""
+def starved(cluster, i, stopped_s=STOPPED_S, running_s=RUNNING_S):
+    """By default the node runs for a twentieth of the time."""
     over = threading.Event()
 
     def starve():
-        while not over.wait(RUNNING_S):
+        while not over.wait(running_s):
             cluster.pause(i)
-            time.sleep(STOPPED_S)
+            time.sleep(stopped_s)
             cluster.resume(i)
 
     with ThreadPoolExecutor(1) as pool:

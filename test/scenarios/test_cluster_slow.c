@@ -196,16 +196,46 @@ static void test_can_leave(void **state)
     check_rows(&rig, 2);
 }
 
+/* For 40 s all nodes are busy, and their hosts report stalls for these shares of the time. */
+static void stall(unsigned first_percent, unsigned others_percent)
+{
+    for (unsigned ms = 0; ms < 40000; ms += 100) {
+        for (unsigned node = 1; node <= 3; node++) {
+            host(node)->cluster->busy_until_us = UINT64_MAX;
+            host(node)->node->stalled_us +=
+                UINT64_C(1000) * (node == 1 ? first_percent : others_percent);
+        }
+        rig_run(&rig, 100);
+    }
+}
+
+static void test_busy_node_is_slow_if_it_alone_stalls(void **state)
+{
+    stall(10, 0);
+    assert_false(is_slow(1));
+    stall(30, 10);
+    assert_false(is_slow(1));
+    stall(30, 0);
+    assert_true(is_slow(1));
+    assert_int_equal(leads(1), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, end)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_yields_for_five_minutes), TEST(test_setting_ends_the_verdict),
-        TEST(test_lower_id_stays_slow),     TEST(test_is_the_last_choice),
-        TEST(test_stopping_node_avoids_it), TEST(test_wrong_clock_avoids_it),
-        TEST(test_others_heal_beside_it),   TEST(test_still_votes),
-        TEST(test_yields_during_a_move),    TEST(test_can_leave),
+        TEST(test_yields_for_five_minutes),
+        TEST(test_setting_ends_the_verdict),
+        TEST(test_lower_id_stays_slow),
+        TEST(test_is_the_last_choice),
+        TEST(test_stopping_node_avoids_it),
+        TEST(test_wrong_clock_avoids_it),
+        TEST(test_others_heal_beside_it),
+        TEST(test_still_votes),
+        TEST(test_yields_during_a_move),
+        TEST(test_can_leave),
+        TEST(test_busy_node_is_slow_if_it_alone_stalls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -212,6 +212,7 @@ void group_pass(struct group *g)
 void group_upkeep(struct group *g)
 {
     if (g->state == GROUP_RUNNING && !g->doomed) {
+        g->trial -= g->trial > 0;
         group_compact(g);
         group_clock_hand_on(g);
         group_scrub_upkeep(g);
@@ -320,6 +321,7 @@ static int transfer(struct group *g, uint64_t to, bool pinning)
     if (g->held || status.transferring)
         return ST_AGAIN;
     g->pinning = pinning;
+    g->transferred = true;
     return group_step(g, &(struct raft_event){.type = RAFT_TRANSFER, .transfer_to = to});
 }
 

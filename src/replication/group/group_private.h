@@ -46,7 +46,8 @@
 #define GROUP_ENTRY_BYTES_SOFT   (1u << 20) /* of one entry, unless one command is larger */
 #define GROUP_APPLY_ENTRIES_TURN 512        /* of one group */
 #define GROUP_APPLY_BYTES_TURN   (4u << 20)
-#define GROUP_ENTRY_FORMAT_FIRST 1 /* an entry of a later one upgrades the data directory */
+#define GROUP_ENTRY_FORMAT_FIRST 1      /* an entry of a later one upgrades the data directory */
+#define GROUP_UPKEEP_US          500000 /* between calls of group_upkeep() */
 #define GROUP_ENTRY_HEAD_BYTES   (1 + 8 + 4)
 #define GROUP_STAMP_MAX          ((uint64_t)1 << 63) /* of an entry: the year 6429 */
 #define GROUP_COMMAND_HEAD_BYTES (8 + 8 + 4)
@@ -152,6 +153,8 @@ struct group {
     bool pressed;       /* the table has no room for what is to be applied */
     bool held;          /* nothing is proposed: group_hold.c */
     bool pinning;       /* the last transfer was begun by group_transfer_pinned() */
+    bool transferred;   /* a transfer of this leadership was begun */
+    uint16_t trial;     /* upkeeps that are left of this leadership's trial: group_trial.h */
     uint32_t rows_used; /* group_take_rows_used() */
     /* Of unapplied entries in memory: group_backlog_shed(). 32 bits keep an idle replica below
      * 1 KiB. */

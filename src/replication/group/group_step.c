@@ -4,6 +4,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "group/group_private.h"
+#include "group/group_trial.h"
 
 static void act_entries(struct group *g, const struct raft_action *a)
 {
@@ -44,6 +45,7 @@ static void act_role(struct group *g)
     }
     if (!leads)
         group_reads_lose(g);
+    group_trial_role(g, &status);
     g->leads = leads;
     if (raft_leader(g->raft) != 0) /* at once: health must not lag behind the first reply */
         __atomic_store_n(&g->shard->node->parts[g->partition].leader_found, 1, __ATOMIC_RELAXED);

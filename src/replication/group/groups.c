@@ -17,7 +17,6 @@
 #include "store/tier_damage.h"
 
 #define PASSES_MAX       32      /* of a turn; what is left is for the next one */
-#define UPKEEP_US        500000  /* compaction and the like */
 #define PRESSED_US       10000   /* the table is full: a flush is waited for, looked at so often */
 #define FLUSH_US         1000000 /* flushes that snapshots wait for */
 #define NO_ROOM_US       100000  /* the disk is full: nothing goes on, looked at so often */
@@ -418,7 +417,7 @@ static void upkeep(struct groups *gs)
     groups_peer_forget(gs);
     groups_catchup_look(gs);
     gs->log_owner.window_bytes_max = shares_limit(gs->shard->node, SHARE_LOG_WINDOWS);
-    gs->upkeep_us = timing_next_us(gs->shard->now_us, UPKEEP_US);
+    gs->upkeep_us = timing_next_us(gs->shard->now_us, GROUP_UPKEEP_US);
     for (unsigned i = 0; i < gs->count; i++)
         if (groups_room(gs, 0))
             group_upkeep(gs->sorted[i]);

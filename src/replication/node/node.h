@@ -256,6 +256,10 @@ struct node {
     uint64_t spread_keyspace, spread_until_us;
     /* Until then it takes no leaderships (monotonic; relaxed atomic): it has given away all. */
     uint64_t yields_us;
+    /* When a leadership was last lost here, and when one on trial was (group/group_trial.h); 0:
+     * never. Monotonic; relaxed atomics. */
+    uint64_t lead_lost_us, trial_failed_us;
+    uint64_t stalled_us; /* sum of short stalls of the whole process; relaxed atomic */
     /* Shards that still apply what their log held at the start; such a node takes no leaderships
      * either (group/groups_catchup.c). Atomic. */
     unsigned applying;

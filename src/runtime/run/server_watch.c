@@ -3,7 +3,10 @@
  *
  * While a shard's thread is blocked, the watchdog answers new clients in its place
  * (run/shard/stand_in.h). It accepts from that thread's listening sockets. The other shards also
- * pass it their new clients, because most commands need all shards. */
+ * pass it their new clients, because most commands need all shards.
+ *
+ * The watchdog needs almost no CPU time. So when it wakes late, the host has stalled the whole
+ * process, however busy the shards are (cluster/driver/cluster_slow.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -28,6 +31,8 @@
 #define STILL_MS       800 /* a shard's thread is stalled after this long without a turn */
 #define DISK_SLOW_MS   500 /* a stall is blamed on the disk if a probe has waited this long */
 #define ACCEPTS_A_TURN 16
+#define STALL_US_MIN   25000   /* a shorter delay is ordinary scheduling */
+#define STALL_US_MAX   1000000 /* a longer one is a pause, which elections deal with */
 
 struct server_watch {
     struct server *server;
@@ -209,6 +214,13 @@ static bool any_still(struct server_watch *w, uint64_t now_ms)
     return any;
 }
 
+static void note_stall(struct node *node, uint64_t slept_us)
+{
+    uint64_t wanted_us = DISK_WATCH_LOOK_MS * UINT64_C(1000);
+    if (slept_us > wanted_us + STALL_US_MIN && slept_us < wanted_us + STALL_US_MAX)
+        __atomic_fetch_add(&node->stalled_us, slept_us - wanted_us, __ATOMIC_RELAXED);
+}
+
 static void *body(void *argument)
 {
     struct server_watch *w = argument;
@@ -229,7 +241,9 @@ static void *body(void *argument)
         take_given(w, atomic_load(stands_in));
         if (atomic_load(stands_in))
             accept_some(w);
+        uint64_t asleep_us = os_mono_us();
         stand_in_turn(w->stand_in, waits_ms, hung, DISK_WATCH_LOOK_MS);
+        note_stall(w->server->shared.node, os_mono_us() - asleep_us);
     }
     return NULL;
 }

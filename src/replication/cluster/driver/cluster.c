@@ -419,6 +419,7 @@ void cluster_turn(struct cluster *c)
     inbox_take(c);
     cluster_machine_turn(c);
     publish_turn(c); /* before it is acted upon */
+    cluster_lead_back_off(c);
     cluster_birth_turn(c);
     cluster_drive_turn(c);
     cluster_votes_turn(c);

@@ -19,7 +19,7 @@
  * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it. Older builds
  * ignore this byte, and treat the node as one whose disk hangs, which has the same effects.
  * 4 its disk is short, and has a reserve left for moves. 16 it is slow (cluster_slow.h).
- * 32 its data directory is deleted; 1 is set with it.
+ * 32 its data directory is deleted; 1 is set with it. 64 it backs off (cluster_lead.c).
  * 128 its replicas are not verified since it started (cluster_verify.c). */
 #include <stdio.h>
 #include <stdlib.h>
@@ -51,6 +51,7 @@
 #define MORE_ETCD_HOST    8
 #define MORE_SLOW         16
 #define MORE_DELETED      32
+#define MORE_BACKS_OFF    64
 #define MORE_UNVERIFIED   128
 #define MORE_BYTES        3 /* flags and port */
 
@@ -134,7 +135,8 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     uint8_t more = (node_unwritable(c->shard->node) ? MORE_UNWRITABLE : 0) |
                    (is_short && node_has_reserve(c->shard->node) ? MORE_RESERVE : 0) |
                    (c->slow ? MORE_SLOW : 0) | (c->unverified ? MORE_UNVERIFIED : 0) |
-                   (node_deleted(c->shard->node) ? MORE_DELETED : 0);
+                   (node_deleted(c->shard->node) ? MORE_DELETED : 0) |
+                   (c->shard->now_us < c->back_off_until_us ? MORE_BACKS_OFF : 0);
     buffer_append_u8(out, META_FORMAT);
     buffer_append_u8(out, (c->joins ? META_JOINS : 0) | (c->has_data ? META_DATA : 0) |
                               (draining ? META_DRAINING : 0) | (looked ? META_LOOKED : 0) |
@@ -210,6 +212,7 @@ static bool meta_decode(struct slice bytes, struct cluster_meta *ret_meta)
     m.has_reserve = m.cluster != 0 && rest > 0 && (at[0] & MORE_RESERVE) != 0;
     m.slow = m.cluster != 0 && rest > 0 && (at[0] & MORE_SLOW) != 0;
     m.deleted = m.unwritable && (at[0] & MORE_DELETED) != 0;
+    m.backs_off = m.cluster != 0 && rest > 0 && (at[0] & MORE_BACKS_OFF) != 0;
     m.unverified = m.cluster != 0 && rest > 0 && (at[0] & MORE_UNVERIFIED) != 0;
     m.etcd_port = m.cluster != 0 && rest >= MORE_BYTES ? bytes_get_u16(at + 1) : 0;
     m.token_key.present = m.etcd_port != 0 && (at[0] & MORE_TOKEN_KEY) != 0 &&
@@ -294,6 +297,7 @@ static struct cluster_known known_make(const struct cluster_gossip *g)
         k.peer.disk_hung = k.meta.disk_hung;
         k.peer.unwritable = k.meta.unwritable;
         k.peer.deleted = k.meta.deleted;
+        k.peer.backs_off = k.meta.backs_off;
         k.peer.cut = k.meta.cut;
     }
     return k;

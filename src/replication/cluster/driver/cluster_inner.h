@@ -53,7 +53,7 @@ enum cluster_phase {
 /* What a node says of itself in gossip (cluster_gossip.c). */
 struct cluster_meta {
     bool joins, draining, disk_short, has_reserve, disk_hung, unwritable, clients_here, cut, slow;
-    bool deleted;
+    bool deleted, backs_off;
     bool has_data, looked; /* looked: it knows, since it sees others */
     bool unverified;
     uint8_t expect;
@@ -193,7 +193,12 @@ struct cluster {
     /* cluster_slow.c */
     bool slow;
     uint64_t slow_until_us, probe_us;
-    uint64_t busy_until_us; /* atomic: some shard has lately had much CPU time */
+    uint64_t busy_until_us;              /* atomic: some shard has lately had much CPU time */
+    uint64_t stalls_read_us, stalled_us; /* when node.stalled_us was last read, and its value */
+    unsigned stalled_percent;            /* of the time between the last two readings */
+
+    /* cluster_lead.c */
+    uint64_t back_off_us, back_off_until_us; /* the length and the end of the last back-off */
 
     /* states from others */
     uint64_t pulled_us, heard_epoch, heard_from;
@@ -443,6 +448,8 @@ enum cluster_handicap cluster_lead_handicap(const struct shard *s, const struct 
 bool cluster_is_well(const struct cluster_shard *cs, const struct group *g, uint64_t node,
                      uint64_t replica);
 void cluster_lead_turn(struct cluster_shard *cs); /* before partitions are looked at */
+/* Begins a back-off if a leadership on trial was lost. Call on the cluster log's shard. */
+void cluster_lead_back_off(struct cluster *c);
 /* The partition is led here. true: it is being handed on. */
 bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring_row *row,
                      struct group *g);

@@ -14,12 +14,18 @@
  * recovers. None moves while a follower catches up, since the next leader has not kept its log.
  *
  * A leader with a handicap yields to a replica with a lesser one, whatever the plan or a pin says.
- * Handicaps are ordered, so two such replicas do not pass a leadership back and forth. */
+ * Handicaps are ordered, so two such replicas do not pass a leadership back and forth.
+ *
+ * A node that loses a leadership on trial (group/group_trial.h) backs off: it says so in gossip,
+ * and balancing hands it nothing meanwhile. The time doubles with each failed trial. The node keeps
+ * what it leads, and still takes over from a leader that is unfit, stops or dies. */
 #include "cluster/driver/cluster_lead.h"
 
+#include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
 
+#include "base/logger.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "cluster/driver/cluster_heal.h"
@@ -27,12 +33,18 @@
 #include "cluster/state/cluster_leader_zone.h"
 #include "group/group_backlog.h"
 #include "group/group_copy.h"
+#include "group/group_trial.h"
 #include "ring/leaders.h"
 
-#define BEHIND_MAX 64        /* largest lag, in entries, of a transfer's target */
-#define HEARD_US   1000000   /* a transfer's target must have answered within this time */
-#define MOVING_US  10000000  /* interval between plans while partitions move */
-#define REST_US    MOVING_US /* an unpinned transfer lasts until its sender has a newer plan */
+#define BEHIND_MAX      64        /* largest lag, in entries, of a transfer's target */
+#define HEARD_US        1000000   /* a transfer's target must have answered within this time */
+#define MOVING_US       10000000  /* interval between plans while partitions move */
+#define REST_US         MOVING_US /* an unpinned transfer lasts until its sender has a newer plan */
+
+#define BACK_OFF_US_MIN UINT64_C(20000000)
+#define BACK_OFF_US_MAX UINT64_C(320000000)
+
+_Static_assert(BACK_OFF_US_MAX < GROUP_TRIAL_MEMORY_US, "a trial follows each back-off");
 
 struct lead { /* state of a partition that this node leads */
     uint64_t term;
@@ -93,6 +105,23 @@ enum cluster_handicap cluster_lead_handicap(const struct shard *s, const struct 
     if ((own && PLANTED(slow_node_leads)) || (!own && PLANTED(slow_node_gets_leaders)))
         return HANDICAP_NONE;
     return cluster_view_slow(s->view, node) ? HANDICAP_SLOW : HANDICAP_NONE;
+}
+
+void cluster_lead_back_off(struct cluster *c)
+{
+    uint64_t failed_us = __atomic_load_n(&c->shard->node->trial_failed_us, __ATOMIC_RELAXED);
+    if (likely(failed_us <= c->back_off_until_us))
+        return; /* what is lost during a back-off was handed over before it */
+    if (c->back_off_us == 0 || failed_us > c->back_off_until_us + GROUP_TRIAL_MEMORY_US)
+        c->back_off_us = BACK_OFF_US_MIN;
+    else if (c->back_off_us < BACK_OFF_US_MAX)
+        c->back_off_us *= 2;
+    c->back_off_until_us = failed_us + c->back_off_us;
+    c->peer_news = true;
+    log_event(LOG_WARNING, "leadership_backoff",
+              "seconds=%" PRIu64 " text=this node lost a leadership soon after it got it back, so "
+              "leader balancing hands it none for this time",
+              c->back_off_us / 1000000);
 }
 
 static uint64_t hash_members(const struct cluster_view *view)
@@ -305,6 +334,7 @@ bool cluster_lead_on(struct cluster_shard *cs, unsigned place, const struct ring
     if (group_copies(g))
         return false;
     return !kept && to->node != cs->shard->view->self && cluster_is_well(cs, g, to->node, to->id) &&
+           !cluster_view_peer(cs->shard->view, to->node)->backs_off &&
            cluster_lead_handicap(cs->shard, g, to->node) == HANDICAP_NONE &&
            group_transfer(g, to->id) == 0;
 }

@@ -8,15 +8,16 @@
 #include "wire/version.h"
 
 enum { FORMAT = 16, BODY_BYTES = 10 };
-enum { ECHO = 1, BLAMES = 2, BUSY = 4 };
+enum { ECHO = 1, BLAMES = 2, BUSY = 4, STALLS = 8 };
 
-#define PROBE_US    UINT64_C(1000000) /* the mean interval */
-#define VALID_US    (3 * PROBE_US)    /* of a blame, a mean delay, and a sample of CPU time */
-#define LATE_US     25000
-#define LATE_FACTOR 4
-#define LATE_ECHOES 16
-#define BUSY_PART   6 /* a shard is busy if it runs for more than this part of the time */
-#define SLOW_US     UINT64_C(300000000)
+#define PROBE_US       UINT64_C(1000000) /* the mean interval */
+#define VALID_US       (3 * PROBE_US)    /* of a blame, a mean delay, and a sample of CPU time */
+#define LATE_US        25000
+#define LATE_FACTOR    4
+#define LATE_ECHOES    16
+#define BUSY_PART      6  /* a shard is busy if it runs for more than this part of the time */
+#define STALLS_PERCENT 16 /* of the time, for which a host stalls its node */
+#define SLOW_US        UINT64_C(300000000)
 
 _Static_assert(CLUSTER_SLOW_TRIPS < LATE_ECHOES, "a longer route is learned before it is blamed");
 
@@ -52,6 +53,16 @@ void cluster_slow_sample(struct cluster_shard *cs)
     cs->ran_us = ran_us;
 }
 
+static void sample_stalls(struct cluster *c)
+{
+    uint64_t stalled_us = __atomic_load_n(&c->shard->node->stalled_us, __ATOMIC_RELAXED);
+    uint64_t passed_us = c->shard->now_us - c->stalls_read_us;
+    if (c->stalls_read_us != 0 && passed_us > 0)
+        c->stalled_percent = (unsigned)(100 * (stalled_us - c->stalled_us) / passed_us);
+    c->stalls_read_us = c->shard->now_us;
+    c->stalled_us = stalled_us;
+}
+
 /* Returns the trip's delay. */
 static uint64_t add_trip(struct cluster_probes *p, uint64_t trip_us)
 {
@@ -80,7 +91,7 @@ static bool stands_out(const struct cluster *c, const struct cluster_known *of, 
     return faster > 0 && 2 * faster >= others;
 }
 
-static void on_echo(struct cluster *c, struct cluster_known *k, bool busy, uint64_t sent_us)
+static void on_echo(struct cluster *c, struct cluster_known *k, uint8_t flags, uint64_t sent_us)
 {
     struct cluster_probes *p = &k->probes;
     bool same_stall = sent_us <= p->echoed_us && !PLANTED(slow_by_pause); /* or a duplicate */
@@ -88,7 +99,10 @@ static void on_echo(struct cluster *c, struct cluster_known *k, bool busy, uint6
         return;
     p->echoed_us = c->shard->now_us;
     uint64_t delay_us = add_trip(p, p->echoed_us - sent_us);
-    p->late = p->late << 1 | (!busy && delay_us > LATE_US && stands_out(c, k, delay_us));
+    bool busy = (flags & BUSY) && !PLANTED(slow_by_work);
+    bool stalls = (flags & STALLS) && c->stalled_percent < STALLS_PERCENT / LATE_FACTOR;
+    p->late =
+        p->late << 1 | (stalls || (!busy && delay_us > LATE_US && stands_out(c, k, delay_us)));
 }
 
 void cluster_slow_heard(struct cluster *c, uint64_t from, struct slice body)
@@ -101,12 +115,13 @@ void cluster_slow_heard(struct cluster *c, uint64_t from, struct slice body)
     uint8_t flags = body.data[1];
     uint64_t now_us = c->shard->now_us, sent_us = bytes_get_u64(body.data + 2);
     if (flags & ECHO) {
-        on_echo(c, k, (flags & BUSY) && !PLANTED(slow_by_work), sent_us);
+        on_echo(c, k, flags, sent_us);
         return;
     }
     bool busy = now_us < __atomic_load_n(&c->busy_until_us, __ATOMIC_RELAXED);
     k->probes.blames_until_us = flags & BLAMES ? now_us + VALID_US : 0;
-    tell(c, from, ECHO | (busy ? BUSY : 0), sent_us);
+    bool stalls = c->stalled_percent >= STALLS_PERCENT;
+    tell(c, from, ECHO | (busy ? BUSY : 0) | (stalls ? STALLS : 0), sent_us);
 }
 
 /* --- the verdict --- */
@@ -158,6 +173,7 @@ uint64_t cluster_slow_turn(struct cluster *c)
         return c->probe_us;
     if (!c->options.probes || sm_state(&c->phase) != CLUSTER_MEMBER)
         return UINT64_MAX;
+    sample_stalls(c);
     bool applies = rule_applies(cluster_newest(c));
     set_verdict(c, applies ? judge(c) : 0);
     for (struct cluster_known *k = c->known; k < c->known + c->known_count; k++) {

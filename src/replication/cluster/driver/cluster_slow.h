@@ -5,6 +5,9 @@
  *   3. An echo is late if its delay exceeds 25 ms, and four times the mean delay of half of the
  *      other peers. So general overload does not count. Nor does the echo of a node whose shards
  *      get much CPU time: long scripts or a hot partition would delay the next leader as well.
+ *      An echo is also late if its host has stalled the whole process for a sixth of the last
+ *      second, and the prober's host has stalled the prober for less than a quarter of that. Work
+ *      can't cause such stalls, so this holds for a busy node too.
  *   4. A probe blames its receiver if 16 of its last 32 echoes were late. A pause counts as one
  *      echo however long it lasts, and a lost probe as none.
  *   5. A node that a majority of the members blames is slow, until five minutes after that ends. It
@@ -16,7 +19,8 @@
  *
  * Both messages are a MESSAGE_CLUSTER_SIZES of a format that older builds ignore, little endian:
  *
- *   u8 format 16 | u8 flags: 1 echo, 2 blames, 4 busy | u64 the prober's monotonic time in us */
+ *   u8 format 16 | u8 flags: 1 echo, 2 blames, 4 busy, 8 stalls
+ *   | u64 the prober's monotonic time in us */
 #pragma once
 
 #include <stdbool.h>

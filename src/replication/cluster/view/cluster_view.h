@@ -70,6 +70,7 @@ struct cluster_peer {
     bool disk_hung;    /* its disk does not answer: it is there, and acknowledges nothing */
     bool unwritable;   /* disk_hung is set because its store is damaged: node_unwritable() */
     bool deleted;      /* unwritable is set because its data directory is gone: node_deleted() */
+    bool backs_off;    /* leader balancing hands it nothing: cluster/driver/cluster_lead.c */
     bool cut;          /* it does not hear some node that is there: their link is broken */
     bool unlinked;     /* that is so of this node and it */
     bool unverified;   /* has just started, and may lack writes: cluster/driver/cluster_verify.c */
