@@ -49,6 +49,28 @@ static void entry_begin(struct group *g)
     buffer_append_u32(entry, 0); /* the count */
 }
 
+/* Whether deleted directories leave no majority that takes commands (groups_messages.c). An entry
+ * that can't commit would hold up the entries behind it, which reads may need.
+ *
+ * A leader whose own directory is deleted refuses clients' writes by shard_may_write(). In a
+ * partition its other commands go on, since scans advance the time with one. */
+static bool lacks_directories(const struct group *g)
+{
+    const struct groups_cluster *of = g->of->options.of;
+    const struct raft_config *config = group_config(g);
+    if (unlikely(node_deleted(g->shard->node)))
+        return g->partition == g->shard->node->partitions; /* the cluster log */
+    bool deleted = false;
+    for (unsigned i = 0; of != NULL && i < config->count; i++)
+        deleted |= of->deleted(g->shard, config->members[i].node);
+    if (likely(!deleted))
+        return false;
+    unsigned there = 0;
+    for (const struct raft_member *m = config->members; m < config->members + config->count; m++)
+        there += raft_config_votes(config, m->id) && of->there(g->shard, m->node);
+    return 2 * there <= raft_config_voters(config);
+}
+
 int group_propose(struct group *g, struct group_proposal *p, struct slice command)
 {
     if (!g->leads || g->state != GROUP_RUNNING || g->doomed)
@@ -56,6 +78,8 @@ int group_propose(struct group *g, struct group_proposal *p, struct slice comman
     if (command.len > GROUP_COMMAND_BYTES_MAX)
         return ST_LIMIT;
     if (shard_pressure_status(g->shard) != 0)
+        return ST_AGAIN;
+    if (g->work->entry_count == 0 && lacks_directories(g))
         return ST_AGAIN;
     if (unlikely(g->rare != NULL) && group_repair_pauses(g))
         return ST_AGAIN; /* it is about to hand over, and would not learn the result */

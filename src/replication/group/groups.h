@@ -28,6 +28,7 @@ struct groups_cluster {
     unsigned (*members)(const struct shard *s);             /* 0: not known */
     bool (*draining)(const struct shard *s, uint64_t node); /* it gives its leaderships away */
     bool (*hung)(const struct shard *s, uint64_t node);     /* its disk does not answer */
+    bool (*deleted)(const struct shard *s, uint64_t node);  /* node_deleted(), as gossip says */
     bool (*there)(const struct shard *s, uint64_t node);    /* it may answer */
     bool (*gone)(const struct shard *s, uint64_t node);     /* taken for dead, for good */
     bool (*dropped)(const struct shard *s, uint32_t keyspace);

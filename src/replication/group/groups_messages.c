@@ -191,9 +191,15 @@ static bool stamps_possible(const struct message_append *append)
 }
 
 /* A node whose directory is deleted must not acknowledge commands. It takes the other entries,
- * since a leader needs those committed to serve reads. */
-static bool brings_commands(const struct message_append *append)
+ * since a leader needs those committed to serve reads. It also takes all from a leader in the same
+ * state, which refuses clients' writes itself. */
+static bool cannot_store(const struct groups *gs, uint64_t from, const struct raft_message *message)
 {
+    const struct groups_cluster *of = gs->options.of;
+    if (likely(!node_deleted(gs->shard->node)) || message->code != MESSAGE_APPEND ||
+        (of != NULL && of->deleted(gs->shard, from)))
+        return false;
+    const struct message_append *append = &message->append;
     struct message_entries entries = append->entries;
     struct raft_entry entry;
     for (uint64_t index = append->prev_index;
@@ -216,9 +222,7 @@ static void message_in(struct groups *gs, uint64_t from, const struct raft_messa
         gs->counters.dropped_malformed++;
         return;
     }
-    if (!groups_room(gs, bytes) ||
-        (unlikely(node_deleted(gs->shard->node)) && message->code == MESSAGE_APPEND &&
-         brings_commands(&message->append))) {
+    if (!groups_room(gs, bytes) || cannot_store(gs, from, message)) {
         gs->counters.dropped_room++;
         return;
     }

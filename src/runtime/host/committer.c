@@ -1,9 +1,8 @@
 #include "host/committer.h"
 
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -269,16 +268,22 @@ void committer_stats(struct committer *c, struct committer_stats *ret_stats)
     pthread_mutex_unlock(&c->lock);
 }
 
+/* A name proves nothing here, since the next spare takes the first one that is free. */
 bool committer_log_deleted(struct committer *c)
 {
-    char name[NAME_MAX + 1];
+    struct stat info;
     pthread_mutex_lock(&c->lock);
-    snprintf(name, sizeof(name), "%s", log_current_name(c->log));
+    const struct disk_file *file = log_current_file(c->log);
+    int fd = disk_posix_duplicate(file);
     pthread_mutex_unlock(&c->lock);
-    if (!disk_posix_lacks(c->disk, name))
+    if (fd < 0)
+        return false;
+    bool unlinked = fstat(fd, &info) == 0 && info.st_nlink == 0;
+    close(fd);
+    if (!unlinked)
         return false;
     pthread_mutex_lock(&c->lock); /* the log itself removes segments that it has left */
-    bool current = strcmp(name, log_current_name(c->log)) == 0;
+    bool current = file == log_current_file(c->log);
     pthread_mutex_unlock(&c->lock);
     return current;
 }

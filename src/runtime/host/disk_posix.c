@@ -418,3 +418,8 @@ bool disk_posix_lacks(struct disk *disk, const char *name)
     struct stat info;
     return fstatat(disk_fd(disk), name, &info, 0) != 0 && errno == ENOENT;
 }
+
+int disk_posix_duplicate(const struct disk_file *file)
+{
+    return fcntl(((const struct file_posix *)file)->fd, F_DUPFD_CLOEXEC, 0);
+}

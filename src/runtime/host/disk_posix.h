@@ -34,3 +34,5 @@ void disk_posix_reserve(struct disk *disk, void (*give)(void *ctx), void *ctx);
 uint64_t disk_posix_free_bytes(const char *path);
 /* Whether the open directory surely has no such file, wherever it has been moved. */
 bool disk_posix_lacks(struct disk *disk, const char *name);
+/* Returns another descriptor of the file, which the caller closes, or -1. */
+int disk_posix_duplicate(const struct disk_file *file);

@@ -437,9 +437,9 @@ bool log_needs_spare(const struct log *log)
     return spares_usual(log) < spares_ready(log) && log->spares_count < LOG_SPARES_MAX;
 }
 
-const char *log_current_name(const struct log *log)
+const struct disk_file *log_current_file(const struct log *log)
 {
-    return log_current(log)->name;
+    return log_current(log)->file;
 }
 
 bool log_lacks_spare(const struct log *log)

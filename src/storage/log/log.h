@@ -143,7 +143,7 @@ int log_read(struct log *log, uint64_t lsn, struct buffer *scratch, struct log_r
 bool log_needs_spare(const struct log *log);
 bool log_lacks_spare(const struct log *log); /* it has fewer than LOG_LEAN_LAST leaves it */
 uint64_t log_segment_bytes(const struct log *log);
-const char *log_current_name(const struct log *log); /* of the segment that takes appends */
+const struct disk_file *log_current_file(const struct log *log); /* it takes the appends */
 uint64_t log_spare_bytes_for(uint64_t record_bytes);
 int log_spare_create(struct disk *disk, uint64_t bytes, struct log_spare **ret_spare);
 int log_spare_recycle(struct log_spare *spare); /* on success it is a spare again */

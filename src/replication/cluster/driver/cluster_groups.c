@@ -37,6 +37,12 @@ static bool hung(const struct shard *s, uint64_t node)
     return peer != NULL && peer->disk_hung;
 }
 
+static bool deleted(const struct shard *s, uint64_t node)
+{
+    const struct cluster_peer *peer = s->view != NULL ? cluster_view_peer(s->view, node) : NULL;
+    return peer != NULL && peer->deleted;
+}
+
 static bool there(const struct shard *s, uint64_t node)
 {
     const struct cluster_peer *peer = s->view != NULL ? cluster_view_peer(s->view, node) : NULL;
@@ -146,6 +152,7 @@ const struct groups_cluster cluster_of_groups = {
     .members = members,
     .draining = draining,
     .hung = hung,
+    .deleted = deleted,
     .there = there,
     .gone = gone,
     .dropped = dropped,
