@@ -195,6 +195,14 @@ static bool take_numbers(struct call *c, uint64_t *values, int count)
     return true;
 }
 
+/* Dates a report. A success and a failure are ordered by their dates, so the new report must not
+ * precede `other_ms`, which may be from a clock that was ahead. */
+static uint64_t date_after(struct call *c, uint64_t other_ms)
+{
+    uint64_t now_ms = front_wall_ms(c->front);
+    return now_ms >= other_ms ? now_ms : other_ms + 1;
+}
+
 static void report_made(struct call *c, struct node_backups *b)
 {
     uint64_t *v = b->values, said[4];
@@ -207,7 +215,7 @@ static void report_made(struct call *c, struct node_backups *b)
     v[NODE_BACKUPS_KEYS] = said[1];
     v[NODE_BACKUPS_BYTES] = said[2];
     v[NODE_BACKUPS_STILL_US] = said[3];
-    v[NODE_BACKUPS_TOLD_MS] = front_wall_ms(c->front);
+    v[NODE_BACKUPS_TOLD_MS] = date_after(c, v[NODE_BACKUPS_FAILED_MS]);
     tell(c, b, NODE_BACKUPS_MADE);
 }
 
@@ -221,15 +229,17 @@ static void report_sound(struct call *c, struct node_backups *b)
         reply_error(c, "ERR that backup is not among the last five of these nodes");
         return;
     }
-    if (call_arg_is(c, 2, "verified") && moment_ms > b->values[NODE_BACKUPS_VERIFIED_MS])
+    if (call_arg_is(c, 2, "verified") && (moment_ms > b->values[NODE_BACKUPS_VERIFIED_MS] ||
+                                          moment_ms == b->values[NODE_BACKUPS_MOMENT_MS]))
         b->values[NODE_BACKUPS_VERIFIED_MS] = moment_ms;
-    b->values[NODE_BACKUPS_CHECKED_MS] = front_wall_ms(c->front);
+    b->values[NODE_BACKUPS_CHECKED_MS] = date_after(c, b->values[NODE_BACKUPS_UNSOUND_MS]);
     tell(c, b, NODE_BACKUPS_VERIFIED);
 }
 
 static void report_failed(struct call *c, struct node_backups *b, bool verify)
 {
-    b->values[verify ? NODE_BACKUPS_UNSOUND_MS : NODE_BACKUPS_FAILED_MS] = front_wall_ms(c->front);
+    b->values[verify ? NODE_BACKUPS_UNSOUND_MS : NODE_BACKUPS_FAILED_MS] =
+        date_after(c, b->values[verify ? NODE_BACKUPS_CHECKED_MS : NODE_BACKUPS_TOLD_MS]);
     tell(c, b, verify ? NODE_BACKUPS_UNSOUND : NODE_BACKUPS_FAILED);
 }
 

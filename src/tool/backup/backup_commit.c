@@ -14,16 +14,6 @@
 #define CLAIM       "running/create-" /* so it expires like any lock (backup/backup_turns.h) */
 #define NAMES_TRIED 100
 
-/* Returns ST_EXISTS if a name in the list begins with `start`, other than `own`. */
-static int check_absent(const struct store_list *list, const char *start, const char *own)
-{
-    for (size_t i = 0; i < list->count; i++)
-        if (strncmp(list->items[i].name, start, strlen(start)) == 0 &&
-            strcmp(list->items[i].name, own) != 0)
-            return ST_EXISTS;
-    return 0;
-}
-
 /* Returns ST_EXISTS if the name is taken. */
 static int put_named(struct store *s, const struct backup_manifest *m, const char *name,
                      struct failure *failure)
@@ -38,8 +28,10 @@ static int put_named(struct store *s, const struct backup_manifest *m, const cha
     int st = store_touch(s, claim, failure);
     if (st == 0)
         st = store_list(s, "running/", failure, &locks);
-    if (st == 0)
-        st = check_absent(&locks, claims, claim);
+    for (size_t i = 0; i < locks.count; i++)
+        if (strncmp(locks.items[i].name, claims, strlen(claims)) == 0 &&
+            strcmp(locks.items[i].name, claim) != 0)
+            st = ST_EXISTS;
     if (st == 0) /* after the claims, which are removed only once their manifest is stored */
         st = backup_partial_list_all(s, failure, &backups);
     for (size_t i = 0; i < backups.count && st == 0; i++)

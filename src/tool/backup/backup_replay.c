@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "backup/backup_hold.h"
+#include "backup/backup_order.h"
 #include "backup/backup_partial.h"
 #include "backup/backup_trees.h"
 #include "base/check.h"
@@ -108,15 +109,45 @@ static int parse_at(const char *at, struct failure *failure, int64_t *ret_ms)
     return 0;
 }
 
+/* Replaces *point, which is the last backup, by a newer point of an earlier one. A backup with a
+ * lower serial has none. A point in the future may be from a clock that was ahead, unless it
+ * closely follows the one before: then it is this machine's clock that is behind. */
+static int prefer_point(struct store *store, const struct backup_point *points, size_t count,
+                        struct failure *failure, struct backup_point *point)
+{
+    struct backup_order order;
+    const struct backup_point last = *point, *doubted = NULL;
+    uint64_t now = (uint64_t)time(NULL) * 1000;
+    int st = backup_order_get(store, failure, &order);
+    if (st < 0)
+        return st;
+    uint64_t serial = backup_order_serial(&order, last.backup);
+    for (const struct backup_point *p = points; p < points + count; p++) {
+        if (p->moment_ms <= point->moment_ms || strcmp(p->backup, last.backup) > 0 ||
+            backup_order_serial(&order, p->backup) != serial)
+            continue;
+        if (p->moment_ms < (now > point->moment_ms ? now : point->moment_ms) + BACKUP_GAP_MS)
+            *point = *p;
+        else
+            doubted = p;
+    }
+    backup_order_free(&order);
+    if (doubted != NULL)
+        fprintf(stderr,
+                "torc: WARNING: a point in time is in the future by this machine's clock, and is "
+                "not restored. If this clock is behind, restore with `--at %s`.\n",
+                doubted->name);
+    return 0;
+}
+
 /* Finds the last point of the backup that was made last, whatever the times of others. If it has
- * none, points may have gone on after an earlier backup (backup/backup_points.h). Such a point is
- * taken only if no time involved is out of order. Otherwise the result is the backup itself. */
+ * none, points may have gone on after an earlier backup (backup/backup_points.h). Otherwise the
+ * result is the backup itself. */
 static int find_latest(struct store *store, const struct backup_point *points, size_t count,
                        struct failure *failure, struct backup_point *point)
 {
     struct backup_manifest m;
     char last[BACKUP_NAME_BYTES];
-    uint64_t future_ms = (uint64_t)time(NULL) * 1000 + BACKUP_GAP_MS;
     int st = backup_partial_last_whole(store, failure, last);
     for (size_t i = 0; i < count && st == 0; i++)
         if (strcmp(points[i].backup, last) == 0)
@@ -129,11 +160,7 @@ static int find_latest(struct store *store, const struct backup_point *points, s
     *point = (struct backup_point){.moment_ms = m.moment_ms};
     memcpy(point->backup, last, sizeof(last));
     backup_manifest_free(&m);
-    for (size_t i = 0; i < count; i++)
-        if (points[i].moment_ms > point->moment_ms && points[i].moment_ms < future_ms &&
-            strcmp(points[i].backup, last) < 0)
-            *point = points[i];
-    return 0;
+    return prefer_point(store, points, count, failure, point);
 }
 
 static int choose(struct store *store, const char *at, struct failure *failure,

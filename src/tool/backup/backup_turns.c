@@ -40,7 +40,11 @@ static int find_other(struct store *s, struct turn *t, const char *kind, struct 
     if (st < 0)
         return st;
     const struct store_object *own = t != NULL ? store_list_find(&list, t->name) : NULL;
-    uint64_t store_ms = own != NULL ? own->changed_ms : wall_ms();
+    uint64_t store_ms = wall_ms();
+    if (own != NULL) { /* its date, plus its age */
+        uint64_t age_ms = store_ms - t->renewed_ms;
+        store_ms = own->changed_ms + (age_ms < RENEW_MS ? age_ms : 0);
+    }
     for (size_t i = 0; i < list.count; i++) {
         const struct store_object *o = &list.items[i];
         if (!backup_names_is_own(o->name))

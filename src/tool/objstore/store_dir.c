@@ -36,29 +36,29 @@ static int path_of(const struct dir *d, const char *name, char path[PATH_MAX],
 
 /* --- objects --- */
 
-/* A restore is often run by root. The store's owner must still be able to list its hold. */
-static int make_folder(const struct dir *d, const char *path)
+/* A restore is often run by root. The user who makes the backups must still be able to list the
+ * folders that it adds. `name` has no slash, so no link leads out of the store. */
+static void give_to_owner(const struct dir *d, const char *name)
 {
-    struct stat root;
-    if (mkdir(path, 0700) < 0)
-        return -1;
-    if (geteuid() != 0 || fstat(d->fd, &root) < 0 || root.st_uid == 0)
-        return 0;
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    struct stat mark;
+    if (geteuid() != 0 || fstatat(d->fd, STORE_MARK, &mark, AT_SYMLINK_NOFOLLOW) < 0)
+        return;
+    int fd = openat(d->fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     if (fd >= 0) {
-        (void)!fchown(fd, root.st_uid, root.st_gid); /* some file systems have no owners */
+        (void)!fchown(fd, mark.st_uid, mark.st_gid); /* some file systems have no owners */
         close(fd);
     }
-    return 0;
 }
 
 static int make_folders(const struct dir *d, char *path, struct failure *failure)
 {
-    for (char *at = path + strlen(d->root) + 1; (at = strchr(at, '/')) != NULL; at++) {
+    char *name = path + strlen(d->root) + 1;
+    for (char *at = name; (at = strchr(at, '/')) != NULL; at++) {
         *at = '\0';
-        int st = make_folder(d, path) < 0 && errno != EEXIST
-                     ? failure_errno(failure, errno, "can't create", path)
-                     : 0;
+        bool made = mkdir(path, 0700) == 0;
+        int st = made || errno == EEXIST ? 0 : failure_errno(failure, errno, "can't create", path);
+        if (made && strchr(name, '/') == NULL)
+            give_to_owner(d, name);
         *at = '/';
         if (st < 0)
             return st;

@@ -175,7 +175,7 @@ class Prune(Step):
     def done(self, command):
         """backups.md, "Prune": a backup that is being restored may stay, and so does one whose restore was killed."""
         if self.mistake != BESIDE:
-            held = {os.path.basename(path).partition("-")[2] for path in files_in(self.store.path + "/holds")}
+            held = {os.path.basename(path).partition("-")[2] for path in files_in(self.store.path + "/holds")} & self.store.held
             check_equal(set(self.doomed) & set(self.store.listed()) - held, set(), "backups left after " + command.said)
 
     def finish(self):
@@ -210,7 +210,13 @@ class Verify(Step):
         checks.restores(self.site, self.store, [self.words[3]], self.backup.keys, "a backup that verifies does not restore")
 
 
-class Restore(Step):
+class Restores(Step):
+    def ended(self, command):
+        if command.code in (-signal.SIGKILL, 128 + signal.SIGKILL):
+            self.service.store.held.add(self.backup.name)
+
+
+class Restore(Restores):
     """Into a new server. The wrong server has keys of its own."""
 
     name = "backup restore"
@@ -229,7 +235,7 @@ class Restore(Step):
         checks.has_keys(self.target, self.backup.keys, command.said)
 
 
-class RollBack(Step):
+class RollBack(Restores):
     """Back to the backup before the latest, with the clients stopped, as restore.md says."""
 
     name = "backup restore --replace"

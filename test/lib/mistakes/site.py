@@ -170,6 +170,7 @@ class Store:
         self.site, self.path = site, "backups/%s-%d" % (owner, next(site.numbers))
         self.kept = []  # in the order in which they were made
         self.seen = set()
+        self.held = set()  # backups whose restore got SIGKILL
         self.pruned = False  # by the present step
         site.stores.append(self)
 
