@@ -112,39 +112,34 @@ static int parse_at(const char *at, struct failure *failure, int64_t *ret_ms)
 /* Replaces *point, which is the last backup, by a newer point of an earlier one. A backup with a
  * lower serial has none. A point in the future may be from a clock that was ahead, unless it
  * closely follows the one before: then it is this machine's clock that is behind. */
-static int prefer_point(struct store *store, const struct backup_point *points, size_t count,
-                        struct failure *failure, struct backup_point *point)
+static void prefer_point(const struct backup_order *order, const struct backup_point *points,
+                         size_t count, struct backup_point *point)
 {
-    struct backup_order order;
     const struct backup_point last = *point, *doubted = NULL;
     uint64_t now = (uint64_t)time(NULL) * 1000;
-    int st = backup_order_get(store, failure, &order);
-    if (st < 0)
-        return st;
-    uint64_t serial = backup_order_serial(&order, last.backup);
+    uint64_t serial = backup_order_serial(order, last.backup);
     for (const struct backup_point *p = points; p < points + count; p++) {
         if (p->moment_ms <= point->moment_ms || strcmp(p->backup, last.backup) > 0 ||
-            backup_order_serial(&order, p->backup) != serial)
+            backup_order_serial(order, p->backup) != serial)
             continue;
         if (p->moment_ms < (now > point->moment_ms ? now : point->moment_ms) + BACKUP_GAP_MS)
             *point = *p;
         else
             doubted = p;
     }
-    backup_order_free(&order);
     if (doubted != NULL)
         fprintf(stderr,
                 "torc: WARNING: a point in time is in the future by this machine's clock, and is "
                 "not restored. If this clock is behind, restore with `--at %s`.\n",
                 doubted->name);
-    return 0;
 }
 
 /* Finds the last point of the backup that was made last, whatever the times of others. If it has
  * none, points may have gone on after an earlier backup (backup/backup_points.h). Otherwise the
  * result is the backup itself. */
-static int find_latest(struct store *store, const struct backup_point *points, size_t count,
-                       struct failure *failure, struct backup_point *point)
+static int find_latest(struct store *store, const struct backup_order *order,
+                       const struct backup_point *points, size_t count, struct failure *failure,
+                       struct backup_point *point)
 {
     struct backup_manifest m;
     char last[BACKUP_NAME_BYTES];
@@ -160,7 +155,8 @@ static int find_latest(struct store *store, const struct backup_point *points, s
     *point = (struct backup_point){.moment_ms = m.moment_ms};
     memcpy(point->backup, last, sizeof(last));
     backup_manifest_free(&m);
-    return prefer_point(store, points, count, failure, point);
+    prefer_point(order, points, count, point);
+    return 0;
 }
 
 static int choose(struct store *store, const char *at, struct failure *failure,
@@ -171,16 +167,19 @@ static int choose(struct store *store, const char *at, struct failure *failure,
     size_t count;
     int64_t moment_ms = -1;
     char text[UTC_BYTES];
+    struct backup_order order = {0};
     int st = backup_points_list(store, NULL, failure, &points, &count);
     if (st < 0)
         return st;
+    st = backup_order_get(store, failure, &order);
     /* The last one: a mark's name is free again once its backup is gone, before its point is. */
     for (size_t i = 0; i < count && at[0] != '\0'; i++)
-        if (strcmp(points[i].label, at) == 0 || strcmp(points[i].name, at) == 0)
+        if ((strcmp(points[i].label, at) == 0 || strcmp(points[i].name, at) == 0) &&
+            (found == NULL || !backup_order_is_before(&order, points[i].backup, found->backup)))
             found = &points[i];
-    if (found == NULL && strcmp(at, "latest") == 0)
-        st = find_latest(store, points, count, failure, &point);
-    else if (found == NULL)
+    if (st == 0 && found == NULL && strcmp(at, "latest") == 0)
+        st = find_latest(store, &order, points, count, failure, &point);
+    else if (st == 0 && found == NULL)
         st = parse_at(at, failure, &moment_ms);
     for (size_t i = 0; i < count && moment_ms >= 0; i++)
         if (points[i].moment_ms <= (uint64_t)moment_ms &&
@@ -189,6 +188,7 @@ static int choose(struct store *store, const char *at, struct failure *failure,
     if (found != NULL)
         point = *found;
     free(points);
+    backup_order_free(&order);
     if (st == 0 && moment_ms >= 0)
         st = prefer_backup(store, (uint64_t)moment_ms, failure, &point);
     if (st == 0 && point.backup[0] == '\0')
