@@ -18,6 +18,7 @@
 #include "sim/cluster/slow_clients_workload.h"
 #include "sim/cluster/starved_workload.h"
 #include "sim/cluster/stops_workload.h"
+#include "sim/cluster/survivors_workload.h"
 #include "sim/cluster/suspects_workload.h"
 #include "sim/cluster/tracking_workload.h"
 #include "sim/raft/raft_workload.h"
@@ -40,6 +41,7 @@ const struct workload *const workloads[] = {
     &workload_keys,
     &workload_single,
     &workload_rebuild,
+    &workload_survivors,
     &workload_queue,
     &workload_siblings,
     &workload_etcd,

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/status.h"
+#include "cluster/state/cluster_seed.h"
 #include "ring/slot.h"
 #include "store/engine_image.h"
 #include "store/record.h"
@@ -74,6 +75,9 @@ static void check_cleared(struct cluster_host *h, unsigned p, uint64_t index)
     if (s->past[p].left_out[node])
         world_fail(s->world, "last_copy",
                    "node %u clears partition %u, which was rebuilt without it", node, p);
+    else if (cluster_seed_count_lost(h->shard->view->state) > 0)
+        world_fail(s->world, "last_copy", "node %u clears partition %u before a recovery is over",
+                   node, p);
     else if (!s->past[p].forked && !is_elsewhere(h, p, index))
         world_fail(s->world, "last_copy",
                    "node %u clears partition %u, and no other replica has entry %" PRIu64, node, p,

@@ -2,7 +2,8 @@
  * (cluster/driver/cluster_vacant.c).
  *
  *   last_copy     A node clears a partition that was rebuilt without it, while it is removed or
- *                 being removed; or one whose entries no other node has. First layer only.
+ *                 being removed; or one whose entries no other node has; or any while the cluster
+ *                 log has members that it was rebuilt without. First layer only.
  *   vacant_rows   In a cluster at rest, a member keeps rows of a partition that it does not own,
  *                 and of which no backup has an image. */
 #pragma once

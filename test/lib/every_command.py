@@ -188,7 +188,7 @@ ok {JOIN,ADD_BACKUP} 127.0.0.1 $peer | ok CLUSTER MEET 127.0.0.1 $peer $peer
 
 @last
 @cluster
-error CLUSTER REBUILD n2 n3 FORCE
+error CLUSTER REBUILD n2 n3 FORCE | list/error CLUSTER REBUILD-LOG | error CLUSTER REBUILD-LOG n1 n2 n3 FORCE
 
 @last
 @cluster

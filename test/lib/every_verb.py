@@ -16,7 +16,7 @@ VERBS = [
     ["etcd init"], ["bench a -n 9 --keys 20 --clients 2 --for 100ms"], ["status"], ["status --json"], ["cluster status"], ["top"],
     ["certs create n1 --dir $new"],
 ]
-OF_CLUSTERS = [["ring"], ["cluster ring"], ["cluster moves"], ["cluster plan leave n3"], ["cluster rebuild"]]
+OF_CLUSTERS = [["ring"], ["cluster ring"], ["cluster moves"], ["cluster plan leave n3"], ["cluster rebuild"], ["cluster rebuild-log"]]
 # These may fail in any state. A removal that is accepted would not end in most.
 WAITING = ["status --wait --timeout 1s", "cluster safe-to-stop --watch --timeout 1s", "cluster remove nobody --watch", "cluster replace n3 nobody --watch"]
 # These run until they are interrupted.

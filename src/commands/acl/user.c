@@ -222,6 +222,9 @@ static const char *set_command(struct user_part *part, struct slice word, bool a
         return set_command(part, slice_str(allowed ? "+ping" : "-ping"), allowed);
     if (is_covered(name, slice_str("heartbeat")))
         return "HEARTBEAT has the rights of PING, and takes no rule about its argument";
+    if (cmd != NULL && cmd->does == DO_cluster_rebuild_log) /* older builds reject it, too */
+        return set_command(part, slice_str(allowed ? "+cluster|rebuild" : "-cluster|rebuild"),
+                           allowed);
     if (cmd == NULL && bar != NULL)
         return set_first(part, word, (size_t)(bar - name.data));
     if (cmd == NULL && missing_find(NULL, name) == NULL)
@@ -230,6 +233,8 @@ static const char *set_command(struct user_part *part, struct slice word, bool a
         set_bit(part, cmd, allowed);
     if (cmd != NULL && cmd->does == DO_ping)
         set_bit(part, command_find(slice_str("heartbeat")), allowed);
+    if (cmd != NULL && cmd->does == DO_cluster_rebuild)
+        set_bit(part, command_find_full(slice_str("cluster|rebuild-log")), allowed);
     for (unsigned i = 0; cmd != NULL && i < cmd->sub_count; i++)
         set_bit(part, &cmd->subs[i], allowed);
     rule_add(part, word, -1, NULL);

@@ -338,6 +338,16 @@ static enum wire_refusal check_cluster_sizes(const struct raft_message *m)
     return FINE; /* cluster/driver/cluster_sizes.c reads the body */
 }
 
+static enum wire_refusal check_cluster_survey(const struct raft_message *m)
+{
+    return FINE; /* cluster/driver/cluster_rebuild_log.c reads the list */
+}
+
+static enum wire_refusal check_cluster_report(const struct raft_message *m)
+{
+    return FINE;
+}
+
 static enum wire_refusal check_publish(const struct raft_message *m)
 {
     return FINE; /* route/nodes/pubsub_nodes.c reads the body */

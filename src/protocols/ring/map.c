@@ -226,6 +226,16 @@ void ring_map_begin(struct ring_map *map)
     map->epoch++;
 }
 
+void ring_map_jump(struct ring_map *map, uint64_t epochs)
+{
+    CHECK(map->epoch <= RING_EPOCH_MAX - epochs);
+    map->epoch += epochs;
+    for (unsigned layer = 0; layer < ring_map_layers(map); layer++)
+        for (unsigned i = 0; i < map->partitions; i++)
+            if (map->layers[layer].mode == RING_STRONG && map->rows[layer][i].owners.count > 0)
+                map->rows[layer][i].epoch = map->epoch;
+}
+
 void ring_map_insert_member(struct ring_map *map, const struct ring_member *m)
 {
     unsigned at = member_place(map, m->id);

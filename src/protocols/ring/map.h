@@ -101,6 +101,8 @@ const struct ring_row *ring_map_row(const struct ring_map *map, unsigned layer, 
 /* Changes happen in an epoch: this begins the next one. A change that fails leaves all as it was.
  */
 void ring_map_begin(struct ring_map *map);
+/* Begins an epoch that is so many ahead, and gives it to all placed rows of strong layers. */
+void ring_map_jump(struct ring_map *map, uint64_t epochs);
 /* Adds or replaces; the epoch in *member is not looked at. ST_INVALID, ST_LIMIT; ST_DENIED: the id
  * was removed. */
 int ring_map_put_member(struct ring_map *map, const struct ring_member *member);

@@ -31,6 +31,7 @@ struct groups_cluster {
     bool (*deleted)(const struct shard *s, uint64_t node);  /* node_deleted(), as gossip says */
     bool (*there)(const struct shard *s, uint64_t node);    /* it may answer */
     bool (*gone)(const struct shard *s, uint64_t node);     /* taken for dead, for good */
+    bool (*lost)(const struct shard *s, uint64_t node);     /* its messages are dropped */
     bool (*dropped)(const struct shard *s, uint32_t keyspace);
     bool (*heard)(const struct shard *s, uint32_t keyspace);   /* of it, dropped or not */
     const char *(*name)(const struct shard *s, uint64_t node); /* NULL: no member */

@@ -330,12 +330,15 @@ void groups_message_queued(struct groups *gs, struct slice bytes, uint64_t arriv
     hlc_merge(&gs->shard->hlc, frame.head.stamp, gs->shard->now_ms, SKEW_MS_MAX);
     gs->step_us = gs->shard->env->ops->now_mono_us(gs->shard->env); /* it has come by now */
     gs->waited_ms = gs->step_us > arrived_us ? (uint32_t)((gs->step_us - arrived_us) / 1000) : 0;
+    /* A lost node may only ask for the cluster's state, which tells it so. */
+    bool lost = gs->options.of != NULL && gs->options.of->lost(gs->shard, frame.head.from);
     for (bool more = true; more;) {
         struct raft_message messages[AHEAD_MESSAGES];
         unsigned count = read_ahead(gs, &frame, messages, &more);
         prefetch(gs, messages, count);
         for (unsigned i = 0; i < count; i++)
-            take(gs, frame.head.from, &messages[i]);
+            if (likely(!lost) || messages[i].code == MESSAGE_CLUSTER_PULL)
+                take(gs, frame.head.from, &messages[i]);
     }
     gs->step_us = 0;
 }

@@ -17,6 +17,7 @@
 #include "cluster/state/cluster_leader_zone.h"
 #include "cluster/state/cluster_next.h"
 #include "cluster/state/cluster_setting.h"
+#include "cluster/status/cluster_outlook.h"
 #include "command/access/flush_log.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
@@ -86,8 +87,8 @@ bool cluster_obstacle(const struct call *c, char text[CLUSTER_OBSTACLE_BYTES])
     snprintf(
         text, CLUSTER_OBSTACLE_BYTES,
         "the cluster log has no majority (its voters: %s). Restart the voters that are not alive; "
-        "if they are gone for good, found-anew bootstraps a new cluster from one node's data",
-        voters);
+        "if they are gone for good, found-anew bootstraps a new cluster from one node's data%s",
+        voters, cluster_outlook_keeps_more(c->shard->view) ? CLUSTER_KEEPS_ALL_TEXT : "");
     return true;
 }
 

@@ -2,6 +2,7 @@
 #include "admin/cluster_change.h"
 #include "call/handlers.h"
 #include "cluster/driver/cluster.h"
+#include "cluster/state/cluster_seed.h"
 #include "command/session_state.h"
 #include "group/groups.h"
 #include "wire/version.h"
@@ -112,7 +113,10 @@ void cmd_cluster_keep(struct call *c)
         return;
     bool again = cluster_setting(view->state, CLUSTER_SETTING_AUTO_REMOVE_AFTER) != 0 &&
                  cluster_look_how(view, m->id) == CLUSTER_DEAD;
-    if (m->state == RING_REMOVING && again)
+    if (cluster_seed_lost(view->state, m->id))
+        reply_error(c, "ERR the cluster log was rebuilt without node %s, so it can't be kept",
+                    cluster_look_name(view, m->id));
+    else if (m->state == RING_REMOVING && again)
         reply_error(c,
                     "ERR node %s is dead: auto-remove-after would remove it again. Start it first",
                     cluster_look_name(view, m->id));

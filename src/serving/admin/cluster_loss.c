@@ -13,6 +13,8 @@
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "call/handlers.h"
+#include "cluster/state/cluster_seed.h"
+#include "cluster/status/cluster_outlook.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
@@ -92,10 +94,16 @@ static bool has_survivor(const struct cluster_facts *f, unsigned place)
 }
 
 /* REBUILD and FORCE both need the cluster log. */
-static const char next_without_log[] =
-    "nothing was changed. The cluster log has no majority: start the nodes that are down. If they "
-    "are gone for good, keep all data directories: found-anew starts a new cluster from one "
-    "survivor";
+static const char *next_without_log(const struct cluster_view *view)
+{
+#define TEXT                                                                                   \
+    "nothing was changed. The cluster log has no majority: start the nodes that are down. If " \
+    "they "                                                                                    \
+    "are gone for good, keep all data directories: found-anew starts a new cluster from one "  \
+    "survivor"
+    return cluster_outlook_keeps_more(view) ? TEXT CLUSTER_KEEPS_ALL_TEXT : TEXT;
+#undef TEXT
+}
 
 /* The advice for the operator when no partition is listed as lost. */
 static const char *next_of_none(const struct cluster_facts *f, int64_t from, int64_t to)
@@ -130,7 +138,7 @@ static void list(struct call *c, const struct cluster_facts *f, int64_t from, in
             reply_lost(c, f, (unsigned)p);
     }
     reply_field(c, "next",
-                !cluster_log_acks(f, 0) ? next_without_log
+                !cluster_log_acks(f, 0) ? next_without_log(f->view)
                 : count == 0            ? next_of_none(f, from, to)
                 : survivor ? "nothing was changed. FORCE would drop a replica that survived: "
                              "CLUSTER REBUILD keeps its data, so use that instead"
@@ -138,6 +146,9 @@ static void list(struct call *c, const struct cluster_facts *f, int64_t from, in
                     ? "nothing was changed: with FORCE these partitions are recreated empty. No "
                       "member ever had them: their data is with other nodes of the cluster that "
                       "this node's data is from, or in snapshots of those"
+                : cluster_seed_count_lost(f->view->state) > 0
+                    ? "nothing was changed: with FORCE these partitions are recreated empty. An "
+                      "owner that the cluster log was rebuilt without can't return: export its data"
                     : "nothing was changed: with FORCE these partitions are recreated empty. If "
                       "one of their owners can be started again, do that instead");
 }

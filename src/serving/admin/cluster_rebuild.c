@@ -8,19 +8,22 @@
  * FORCE checks all nodes together, and then declares them dead in batches that fit a command of the
  * cluster log. If that is interrupted, a second command declares the others. A name of no
  * member is always refused: a node that is gone since can't be told from a typo. */
+#include "admin/cluster_rebuild.h"
+
 #include <stdio.h>
 
 #include "admin/cluster_change.h"
 #include "base/mem.h"
 #include "base/plural.h"
 #include "call/handlers.h"
+#include "cluster/state/cluster_seed.h"
 #include "cluster/status/cluster_outlook.h"
 #include "ring/slot.h"
 #include "wire/version.h"
 
 #define FEATURE (UINT64_C(1) << WIRE_FEATURE_REBUILD)
 
-static bool is_forced(struct call *c)
+bool cluster_rebuild_is_forced(struct call *c)
 {
     return c->argc > 2 && call_arg_is(c, c->argc - 1, "force");
 }
@@ -72,9 +75,9 @@ static bool add_zone(struct call *c, const struct cluster_view *view, int i,
 /* Fills a zeroed `r`. Returns false after an error reply. */
 static bool parse(struct call *c, const struct cluster_view *view, struct rebuild *r)
 {
-    int end = c->argc - is_forced(c);
+    int end = c->argc - cluster_rebuild_is_forced(c);
     bool many = end - 2 > (int)RING_REPLICAS_MAX;
-    if (end == 2 && is_forced(c)) {
+    if (end == 2 && cluster_rebuild_is_forced(c)) {
         reply_error(c, "ERR name the nodes that are gone for good: CLUSTER REBUILD lists them");
         return false;
     }
@@ -101,6 +104,15 @@ static bool parse(struct call *c, const struct cluster_view *view, struct rebuil
         dead += is_declared(view, r->lost.list[i]);
     r->resumes = many && dead > 0 && dead < r->lost.count;
     return true;
+}
+
+bool cluster_rebuild_named(struct call *c, const struct cluster_view *view,
+                           struct cluster_lost *lost)
+{
+    struct rebuild r = {0};
+    bool parsed = parse(c, view, &r);
+    *lost = r.lost;
+    return parsed;
 }
 
 /* --- listing --- */
@@ -170,22 +182,26 @@ static void append_next(struct call *c, const struct cluster_view *view,
                         const struct cluster_lost *lost, const unsigned *counts, struct buffer *out)
 {
     char obstacle[CLUSTER_OBSTACLE_BYTES];
+    bool shut_out = lost->count > 0;
+    for (unsigned i = 0; i < lost->count; i++)
+        shut_out &= cluster_seed_lost(view->state, lost->list[i]);
+    const char *start = shut_out ? "the cluster log was rebuilt without these nodes"
+                                 : "start these nodes again if you can";
     if (cluster_obstacle(c, obstacle)) {
         buffer_printf(out, "no rebuild is possible: %s", obstacle);
     } else if (counts[CLUSTER_LOSS_ALL] > 0) {
-        buffer_printf(
-            out,
-            "start these nodes again if you can. No replica survives of %u %s: CLUSTER ACCEPTLOSS "
-            "ALL lists the loss, and a rebuild is refused until it is accepted",
-            COUNTED(counts[CLUSTER_LOSS_ALL], "partition", "partitions"));
+        buffer_printf(out,
+                      "%s. No replica survives of %u %s: CLUSTER ACCEPTLOSS "
+                      "ALL lists the loss, and a rebuild is refused until it is accepted",
+                      start, COUNTED(counts[CLUSTER_LOSS_ALL], "partition", "partitions"));
     } else if (counts[CLUSTER_LOSS_UNTOUCHED] == cluster_view_places(view)) {
         buffer_append_str(out,
                           "no partition needs a rebuild: each keeps a majority. CLUSTER REMOVE "
                           "removes a node that is gone for good");
     } else {
-        buffer_append_str(out,
-                          "start these nodes again if you can. If they are gone for good, make "
-                          "sure that they are stopped, not just cut off. Then CLUSTER REBUILD");
+        buffer_printf(out,
+                      "%s. %s sure that they are stopped, not just cut off. Then CLUSTER REBUILD",
+                      start, shut_out ? "Make" : "If they are gone for good, make");
         for (unsigned i = 0; i < lost->count; i++)
             buffer_printf(out, " %s", cluster_look_name(view, lost->list[i]));
         buffer_append_str(out, " FORCE rebuilds the partitions and removes the nodes");
@@ -199,13 +215,12 @@ static void append_next(struct call *c, const struct cluster_view *view,
     buffer_append_u8(out, 0);
 }
 
-static void list(struct call *c, const struct cluster_view *view, const struct cluster_lost *lost)
+void cluster_rebuild_list(struct call *c, const struct cluster_view *view,
+                          const struct cluster_lost *lost, const char *next)
 {
-    BUFFER_AUTO struct buffer next = {0};
     unsigned counts[CLUSTER_LOSS_ALL + 1] = {0};
     struct cluster_facts facts = cluster_look_facts(c);
     count_losses(&facts, lost, counts);
-    append_next(c, view, lost, counts, &next);
     reply_map(c, 3);
     reply_text(c, "nodes");
     reply_array(c, lost->count);
@@ -219,7 +234,17 @@ static void list(struct call *c, const struct cluster_view *view, const struct c
         if (loss != CLUSTER_LOSS_UNTOUCHED)
             reply_partition(c, view, place, loss, &survivors);
     }
-    reply_field(c, "next", (const char *)next.data);
+    reply_field(c, "next", next);
+}
+
+static void list(struct call *c, const struct cluster_view *view, const struct cluster_lost *lost)
+{
+    BUFFER_AUTO struct buffer next = {0};
+    unsigned counts[CLUSTER_LOSS_ALL + 1] = {0};
+    struct cluster_facts facts = cluster_look_facts(c);
+    count_losses(&facts, lost, counts);
+    append_next(c, view, lost, counts, &next);
+    cluster_rebuild_list(c, view, lost, (const char *)next.data);
 }
 
 /* --- FORCE --- */
@@ -419,7 +444,7 @@ static void force(struct call *c)
 
 void cmd_cluster_rebuild(struct call *c)
 {
-    if (is_forced(c)) {
+    if (cluster_rebuild_is_forced(c)) {
         force(c);
         return;
     }

@@ -380,7 +380,7 @@ static int run_change(const struct args *args, struct client *client, const char
         return run_removal(args, client);
     if (word_is(what, "moves"))
         return run_moves(args, client);
-    if (word_is(what, "rebuild"))
+    if (word_is(what, "rebuild") || word_is(what, "rebuild-log"))
         return run_rebuild(args, client);
     return word_is(what, "join") ? run_join(args, client) : run_leave(args, client);
 }

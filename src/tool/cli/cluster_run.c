@@ -342,7 +342,8 @@ int cluster_run(const struct args *args, struct client *client)
     }
     if (word_is(what, "plan"))
         return run_plan(args, client);
-    if (args->operand_count > WORDS_MAX && !word_is(what, "rebuild")) {
+    if (args->operand_count > WORDS_MAX && !word_is(what, "rebuild") &&
+        !word_is(what, "rebuild-log")) {
         fprintf(stderr, "torc: too many arguments: see torc cluster %s --help\n", what);
         return CLI_ERROR;
     }

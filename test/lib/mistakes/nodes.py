@@ -286,9 +286,9 @@ class Stop(Step):
             other.start()
 
 
-def wait_dead(site, server):
+def wait_dead(site, server, asked=None):
     def noticed():
-        reach = {member[b"name"].decode(): member[b"reach"] for member in map(fields, site.cluster.server.status()[b"members"])}
+        reach = {member[b"name"].decode(): member[b"reach"] for member in map(fields, (asked or site.cluster.server).status()[b"members"])}
         check(reach[server.name] in (b"dead", b"left"), "%s is still %s", server.name, reach[server.name])
 
     site.script.append("sleep 10  # until %s is dead" % server.name)
@@ -534,5 +534,59 @@ class RebuildZone(RemoveBesideDead, Rebuild):
         check(not {self.victim.name, self.second.name} & set(self.listed()), "the zone still has members: %s", command.said)
 
 
+class RebuildLog(Step):
+    """A second cluster loses three of its five nodes, so the site's own keeps all its keys. The wrong name is a survivor's."""
+
+    name = "cluster rebuild-log"
+    mistakes = (RIGHTLY, REPEATED, KILLED, BESIDE, WRONG_NAME)
+    cuts = (("recvfrom", 1), ("sendto", 1))
+    needs_cluster = True
+
+    def prepare(self):
+        site, keys = self.site, ["spare:%d" % i for i in range(100)]
+        servers = site.plan_cluster(["spare-" + name for name in MEMBER_NAMES[:MEMBERS_MAX]])
+        site.spares += servers
+        for count in MEMBERS_MIN, MEMBERS_MAX:
+            for server in servers[:count]:
+                if not server.alive():
+                    server.spawn()
+            site.settle(servers[:count])
+        self.rng.shuffle(servers)
+        self.survivors, self.lost, self.server = servers[:2], servers[2:], servers[0]
+        wait_for("five voters", lambda: all(fields(member)[b"votes"] for member in self.server.status()[b"members"]), WAIT_S, 0.1)
+        eventually(self.server.pipeline, [("SET", key, key) for key in keys], seconds=WAIT_S)
+        self.kept = set()
+        for server in self.survivors:
+            owned = [key for key in keys if server.name.encode() in [fields(r)[b"node"] for r in fields(server.ask("EXPLAIN", key))[b"replicas"]]]
+            wait_for("%s has its keys" % server.name, lambda: all(server.pipeline([("AT", "LOCAL", "GET", key) for key in owned])), WAIT_S, 0.1)
+            self.kept |= {(0, key) for key in owned}
+        for server in self.lost:
+            server.kill()
+        for asked in self.survivors:
+            for server in self.lost:
+                wait_dead(site, server, asked)
+        self.names = [server.name for server in self.lost]
+        named = [self.survivors[1].name, *self.names[1:]] if self.mistake == WRONG_NAME else self.names
+        self.words = ["-p", self.server.port, "cluster", "rebuild-log", *named, "force"]
+
+    def launch(self, before=()):
+        """Each run goes to the other survivor."""
+        self.words[1] = self.survivors[self.words[1] == self.server.port].port
+        return super().launch(before)
+
+    def done(self, command):
+        check(self.mistake != WRONG_NAME, "it gives up a node that runs: %s", command.said)
+        self.site.must(self.server, "cluster", "set", "moves-per-node", 16)
+
+    def finish(self):
+        if self.mistake == WRONG_NAME:
+            self.site.must(self.server, "cluster", "rebuild-log", *self.names, "force")
+        self.site.torc("-p", self.server.port, "cluster", "acceptloss", "all", "force")
+        self.site.must(self.server, "cluster", "rebuild", *self.names, "force", "--watch")
+        self.site.settle(self.survivors)
+        checks.are_one_cluster(self.survivors)
+        checks.has_keys(self.server, self.kept, "keys that a survivor had are gone")
+
+
 STEPS = [Start, StartMember, AcceptMovedData, StartScratch, Bootstrap, EmptyDirectory, Stop, Join, Leave, Remove, Replace, Rebuild, Drain,
-         RemoveBesideDead, RebuildZone]
+         RemoveBesideDead, RebuildZone, RebuildLog]

@@ -82,12 +82,14 @@ int cluster_create(const struct cluster_options *options, struct cluster **ret_c
     c->inbox_arrived = inbox_arrived;
     c->proposal_arrived = cluster_proposal_arrived;
     c->spread_arrived = cluster_spread_arrived;
+    c->rebuild_arrived = cluster_rebuild_log_arrived;
     c->told = map64_create(node->hash_seed);
     c->phase = sm_make("cluster", CLUSTER_PHASES, CLUSTER_MEMBER + 1, CLUSTER_ALONE);
     list_init(&c->inbox);
     list_init(&c->waiting);
     list_init(&c->inbound);
     list_init(&c->spreads);
+    list_init(&c->rebuild.requests);
     list_node_init(&c->repair.link);
     cluster_machine_init(c);
     c->view = mem_zalloc(sizeof(*c->view));
@@ -111,6 +113,7 @@ void cluster_free(struct cluster *c)
     if (c->timer.armed)
         c->shard->env->ops->timer_cancel(c->shard->env, &c->timer);
     cluster_asks_free(c);
+    cluster_rebuild_log_free(c);
     c->shard->node->cluster = NULL;
     free_half(c);
 }
@@ -197,6 +200,8 @@ static void view_peers(const struct cluster *c, struct cluster_view *v)
     v->peers = mem_alloc((c->known_count + 1) * sizeof(*v->peers));
     for (unsigned i = 0; i < c->known_count; i++) {
         v->peers[i] = c->known[i].peer;
+        if (cluster_seed_lost(v->state, v->peers[i].node))
+            v->peers[i].reach = CLUSTER_DEAD; /* even if it has returned */
         v->peers[i].bar = (uint8_t)bar_of(c, v->state, &c->known[i]);
         v->peers[i].unlinked = c->known[i].cut_us != 0;
         v->peers[i].slow = v->peers[i].node == v->self
@@ -421,6 +426,7 @@ void cluster_turn(struct cluster *c)
     publish_turn(c); /* before it is acted upon */
     cluster_lead_back_off(c);
     cluster_birth_turn(c);
+    cluster_rebuild_log_turn(c);
     cluster_drive_turn(c);
     cluster_votes_turn(c);
     cluster_trust_turn(c);

@@ -104,7 +104,12 @@ void cluster_heard_epoch(struct cluster *c, uint64_t from, uint64_t epoch)
 
 static void on_pull(struct cluster *c, uint64_t from, const struct message_cluster_pull *m)
 {
-    if (c->newest_epoch > m->epoch)
+    const struct ring_map *map = cluster_state_map(cluster_newest(c));
+    /* The log was rebuilt without it. An older build would take the state, and drop its replicas.
+     */
+    bool left_behind = cluster_generation(m->epoch) < cluster_generation(c->newest_epoch) &&
+                       map != NULL && ring_map_removed(map, from);
+    if (c->newest_epoch > m->epoch && !left_behind)
         cluster_tell_state(c, from);
 }
 
@@ -114,7 +119,8 @@ void cluster_tell_state(struct cluster *c, uint64_t node)
                                   .cluster_state = {.epoch = c->newest_epoch,
                                                     .leader = cluster_log_leader(c),
                                                     .state = buffer_slice(&c->newest)}};
-    tell(c, node, &answer);
+    if (!cluster_reseed_hides(c, node))
+        tell(c, node, &answer);
 }
 
 /* Who was away when it was removed may have writes to keyspaces of MODE quorum that no other node
@@ -148,9 +154,11 @@ static void on_state(struct cluster *c, uint64_t from, const struct message_clus
     const struct ring_map *map = cluster_state_map(state);
     bool fits = cluster_state_id(state) == c->id && map != NULL &&
                 ring_map_partitions(map) == c->shard->node->partitions;
+    bool excluded = fits && cluster_reseed_excludes(c, state);
+    fits = fits && !excluded && !cluster_reseed_refuses(c, state);
     if (fits)
         cluster_libraries_note(c->shard->node, state);
-    if (fits && keeps_rows(c, map))
+    if (excluded || (fits && keeps_rows(c, map)))
         cluster_removed_for_good(c);
     else if (fits)
         cluster_newest_take(c, m->state, cluster_state_epoch(state));
@@ -411,6 +419,10 @@ void cluster_message(struct cluster *c, uint64_t from, const struct raft_message
         break;
     case MESSAGE_CLUSTER_RESULT:
         on_result(c, from, &message->cluster_result);
+        break;
+    case MESSAGE_CLUSTER_SURVEY:
+    case MESSAGE_CLUSTER_REPORT:
+        cluster_rebuild_log_message(c, from, message);
         break;
     case MESSAGE_CLUSTER_SIZES: /* each reader has its own values of the first byte */
         cluster_sizes_heard(c, from, message->cluster_sizes.body);

@@ -476,7 +476,7 @@ static bool member_news(struct cluster *c, const struct cluster_known *k, struct
     const struct cluster_state *s = cluster_newest(c);
     uint64_t epoch;
     if (!cluster_known_there(k) || k->meta.name[0] == 0 || k->meta.cluster != c->id ||
-        k->port == 0 || refused_lately(c, k->peer.node))
+        k->port == 0 || refused_lately(c, k->peer.node) || cluster_seed_lost(s, k->peer.node))
         return false;
     if (cluster_state_member(s, k->peer.node) != NULL)
         return update(s, k, out);
@@ -659,8 +659,10 @@ static void anew_turn(struct cluster *c)
                                                .birth = groups_birth(cluster_groups(c)),
                                                .replicas = o->anew}};
     cluster_command_encode(&bytes, &command);
-    if (group_leads(g))
-        propose(c, g, buffer_slice(&bytes), 0);
+    if (!group_leads(g))
+        return;
+    cluster_anew_tell_lacks(c);
+    propose(c, g, buffer_slice(&bytes), 0);
 }
 
 /* Of the log; that of partitions is cluster_lead.c's. */
@@ -686,9 +688,11 @@ void cluster_drive_turn(struct cluster *c)
         anew_turn(c);
         return;
     }
-    replica_turn(c);
+    bool held = cluster_reseed_holds(c);
+    if (!held)
+        replica_turn(c);
     struct group *g = cluster_group(c);
-    if (g == NULL || !group_leads(g)) {
+    if (held || g == NULL || !group_leads(g)) {
         c->led_us = 0;
         return;
     }

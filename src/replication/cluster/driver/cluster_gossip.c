@@ -71,6 +71,7 @@ _Static_assert(META_HEAD_BYTES + CLUSTER_NAME_BYTES_MAX + MORE_BYTES + CLUSTER_T
 
 struct cluster_address {          /* where frames to a node were sent last */
     uint64_t removed_us, told_us; /* seen to be removed since, 0: is not; told so last */
+    bool lost;                    /* the cluster log was rebuilt without it */
     uint16_t port;
     char host[RING_HOST_BYTES_MAX + 1];
 };
@@ -335,8 +336,10 @@ void cluster_gossip(struct cluster *c, const struct cluster_gossip *all, unsigne
             fresh[i].dead_us = was != NULL && was->dead_us != 0 ? was->dead_us : c->shard->now_us;
         fresh[i].peer.sought = sought_as(c, all[i].address, &fresh[i]);
         fresh[i].cut_us = cut_since(c->shard, &all[i], was);
-        if (was != NULL && was->peer.boot == fresh[i].peer.boot)
+        if (was != NULL && was->peer.boot == fresh[i].peer.boot) {
             fresh[i].probes = was->probes;
+            fresh[i].report = was->report;
+        }
         others |= all[i].peer.node != c->options.self;
         if (cluster_known_there(&fresh[i]) && (was == NULL || !cluster_known_there(was)))
             c->told_load_us = 0; /* it hears this node's name soon */
@@ -445,13 +448,14 @@ void cluster_peers_tell(struct cluster *c)
     void *address;
     while (map64_next(c->told, &at, &node, &address)) {
         struct cluster_address *to = address;
+        to->lost |= cluster_seed_lost(cluster_newest(c), node);
         if (has_parted(c, map, node))
             told_remove(c, node, to);
         if (map == NULL || !ring_map_removed(map, node))
             continue;
         if (to->removed_us == 0)
             to->removed_us = c->shard->now_us;
-        if (c->shard->now_us - to->told_us >= REMOVED_TELL_US) {
+        if (c->shard->now_us - to->told_us >= REMOVED_TELL_US && !to->lost) {
             to->told_us = c->shard->now_us;
             cluster_tell_state(c, node); /* the last that it hears of us */
         }

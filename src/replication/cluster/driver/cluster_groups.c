@@ -1,6 +1,7 @@
 /* Answers the replicas' queries about the cluster (struct groups_cluster) from the shard's view. */
 #include "cluster/driver/cluster_heal.h"
 #include "cluster/state/cluster_flushes.h"
+#include "cluster/state/cluster_seed.h"
 #include "cluster/state/cluster_setting.h"
 #include "cluster/view/cluster_view.h"
 #include "group/groups.h"
@@ -55,6 +56,12 @@ static bool gone(const struct shard *s, uint64_t node)
     const struct ring_member *m =
         state != NULL ? ring_map_member(cluster_state_map(state), node) : NULL;
     return m != NULL && m->state == RING_REMOVING;
+}
+
+static bool lost(const struct shard *s, uint64_t node)
+{
+    const struct cluster_state *state = state_of(s);
+    return state != NULL && cluster_seed_lost(state, node);
 }
 
 static bool dropped(const struct shard *s, uint32_t keyspace)
@@ -155,6 +162,7 @@ const struct groups_cluster cluster_of_groups = {
     .deleted = deleted,
     .there = there,
     .gone = gone,
+    .lost = lost,
     .dropped = dropped,
     .heard = heard,
     .name = name,

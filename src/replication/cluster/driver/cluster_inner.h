@@ -13,6 +13,7 @@
  *   cluster_drive.c    what the log's leader proposes; the log's own replicas
  *   cluster_votes.c    which of the log's voters do not work
  *   cluster_verify.c   whether this node's replicas work, after a start
+ *   cluster_rebuild_log.c, cluster_reseed.c  a new log after the loss of its majority
  *   cluster_sizes.c    how large partitions are, and how far moves
  *   cluster_slow.c     whether this node is slow
  *   cluster_lags.c     what replicas of quorum keyspaces lack
@@ -28,6 +29,7 @@
 #include "base/map.h"
 #include "base/sm.h"
 #include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_rebuild_log.h"
 #include "cluster/driver/cluster_slow.h"
 #include "cluster/driver/cluster_spread.h"
 #include "node/node.h"
@@ -73,6 +75,7 @@ struct cluster_known { /* a node as gossip has it */
     uint64_t cut_us;          /* the link to it is known to be broken since; 0: it works */
     struct cluster_meta meta; /* name "": it said nothing that could be read */
     struct cluster_probes probes;
+    struct message_cluster_report report; /* its last answer to a survey */
     uint16_t port;
     char host[RING_HOST_BYTES_MAX + 1];
     char zone[RING_ZONE_BYTES_MAX + 1];
@@ -132,6 +135,7 @@ struct cluster {
     void (*inbox_arrived)(struct cluster *c, struct cluster_inbox *in);
     void (*proposal_arrived)(struct cluster *c, struct cluster_proposal *p);
     void (*spread_arrived)(struct cluster *c, struct cluster_spread *w);
+    void (*rebuild_arrived)(struct cluster *c, struct cluster_rebuild_log *r);
     bool awake; /* false: there is nobody else, and nothing to do */
     struct sm phase;
     uint64_t id; /* of the cluster; 0: none yet */
@@ -176,6 +180,7 @@ struct cluster {
     struct buffer newest;
     uint64_t newest_epoch;
     uint64_t stored_epoch; /* the row has it, where there is no replica of the log */
+    uint64_t stored_index; /* of the partition, after that write */
 
     /* pictures */
     struct cluster_view *view; /* the last one */
@@ -220,6 +225,11 @@ struct cluster {
     struct cluster_votes votes;
     bool unverified;
     uint64_t unverified_until_us;
+    struct { /* of the log */
+        struct list_head requests;
+        uint64_t led_us;           /* its replica here last knew a leader then */
+        uint64_t ask_us, flush_us; /* the next survey and flush are not before then */
+    } rebuild;
 
     /* commands for the log */
     struct list_head waiting; /* struct cluster_proposal */
@@ -275,6 +285,8 @@ struct cluster_shard {
     bool recovery_told;   /* the last one had notes */
     uint64_t vacant_us;   /* no vacant place is cleared before then; 0: none was checked yet */
     uint64_t return_us;   /* until then, partitions that return wait for a backup; 0: none has */
+
+    uint64_t replica_max; /* atomic: the highest id seen here while the state was unconfirmed */
 
     uint64_t sampled_us, ran_us; /* when its CPU time was last read, and that time */
 };
@@ -397,6 +409,28 @@ const struct cluster_idle_vote *cluster_votes_idle(const struct cluster *c, uint
 
 void cluster_verify_look(struct cluster_shard *cs);
 void cluster_verify_turn(struct cluster *c);
+/* --- cluster_rebuild_log.c --- */
+
+void cluster_rebuild_log_arrived(struct cluster *c, struct cluster_rebuild_log *r);
+void cluster_rebuild_log_message(struct cluster *c, uint64_t from, const struct raft_message *m);
+void cluster_rebuild_log_turn(struct cluster *c);
+void cluster_rebuild_log_free(struct cluster *c);
+
+/* --- cluster_reseed.c --- */
+
+/* Returns true if this node is the voter of a seed, and has yet to start the log. */
+bool cluster_reseed_turn(struct cluster *c);
+void cluster_reseed_start(struct cluster *c);            /* a failure leaves it to be tried again */
+bool cluster_reseed_started(const struct cluster *c);    /* the state is a seed, of a log here */
+bool cluster_reseed_stored(const struct cluster *c);     /* it is flushed, and no log is here */
+bool cluster_reseed_has_former(const struct cluster *c); /* a replica of a log that was rebuilt */
+/* Whether this node is between two logs, so that it must neither begin a replica nor drive one. */
+bool cluster_reseed_holds(const struct cluster *c);
+bool cluster_reseed_hides(const struct cluster *c, uint64_t node); /* it is not sent the state */
+/* Of a newer state: whether it is of a log that was rebuilt without this node. */
+bool cluster_reseed_excludes(const struct cluster *c, const struct cluster_state *news);
+/* Of a newer state: whether it is a seed whose base is older than this node's state. */
+bool cluster_reseed_refuses(const struct cluster *c, const struct cluster_state *news);
 
 /* --- cluster_sizes.c --- */
 
@@ -435,6 +469,10 @@ uint64_t cluster_lags_mask(const struct ring_row *row, uint64_t node);
 /* --- cluster_drive.c --- */
 
 void cluster_drive_turn(struct cluster *c);
+
+/* --- cluster_anew.c --- */
+
+void cluster_anew_tell_lacks(struct cluster *c); /* the state is still the former cluster's */
 
 /* --- cluster_lead.c --- */
 

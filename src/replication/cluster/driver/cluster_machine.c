@@ -181,6 +181,8 @@ static void load(struct cluster *c)
 static bool log_is_here(const struct cluster *c)
 {
     uint64_t epoch;
+    if (cluster_is_seed(cluster_newest(c))) /* the log begins from that row */
+        return cluster_group(c) != NULL;
     return cluster_group(c) != NULL || c->founders.count > 0 ||
            ring_set_has_node(cluster_state_voters(cluster_newest(c), &epoch), c->options.self);
 }
@@ -197,6 +199,7 @@ static void store(struct cluster *c)
     cluster_state_free(state);
     shard_put(c->shard, &key, buffer_slice(&c->newest), 0);
     c->stored_epoch = c->newest_epoch;
+    c->stored_index = engine_partition(c->shard->engine, (uint16_t)c->group)->index;
 }
 
 void cluster_machine_turn(struct cluster *c)

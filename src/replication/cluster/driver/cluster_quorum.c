@@ -59,8 +59,8 @@ bool cluster_quorum_is_first(const struct cluster_view *view, const struct ring_
     return false;
 }
 
-/* Whether the rows of a former replica stay, for a backup or because the node is removed. A new
- * keyspace does not wait for that. */
+/* Whether the rows of a former replica stay, for a backup, because the node is removed, or during
+ * a recovery (cluster_vacant.c). A new keyspace does not wait for that. */
 static bool keeps_rows(struct cluster_shard *cs, unsigned place, const struct ring_row *row)
 {
     uint64_t self = cs->shard->view->self;
@@ -69,6 +69,7 @@ static bool keeps_rows(struct cluster_shard *cs, unsigned place, const struct ri
     if (ring_set_has_node(&row->other, self))
         return cluster_vacant_delays_return(cs, place);
     return cluster_vacant_is_removed(cs->shard->view) ||
+           cluster_seed_count_lost(cs->shard->view->state) > 0 ||
            engine_has_image(cs->shard->engine, (uint16_t)place);
 }
 

@@ -90,6 +90,20 @@ void cluster_spread(struct shard *s, struct cluster_spread *w, uint64_t epoch)
     send(s, &w->task);
 }
 
+static void rebuild_arrive(struct env_task *task, struct shard *on)
+{
+    struct cluster *c = on->node->cluster;
+    c->rebuild_arrived(c, container_of(task, struct cluster_rebuild_log, task));
+}
+
+void cluster_rebuild_log(struct shard *s, struct cluster_rebuild_log *r)
+{
+    r->home = s;
+    list_node_init(&r->link);
+    r->task.run = rebuild_arrive;
+    send(s, &r->task);
+}
+
 void cluster_propose(struct shard *s, struct cluster_proposal *p, struct slice command)
 {
     p->home = s;

@@ -505,6 +505,19 @@ static void look_at(struct cluster_shard *cs, unsigned partition, unsigned *inou
         ++*inout_handed;
 }
 
+/* A replica may be newer than an unconfirmed state: cluster_rebuild_log.h asks for that. */
+static void note_replica(struct cluster_shard *cs, unsigned place)
+{
+    const struct groups *gs = cs->shard->node->groups[cs->shard->id];
+    struct group_status status = {0};
+    if (groups_find(gs, place) != NULL)
+        group_status(groups_find(gs, place), &status);
+    else if (quorums_find(gs, place) != NULL)
+        status.id = quorum_id(quorums_find(gs, place));
+    if (status.id > cs->replica_max)
+        __atomic_store_n(&cs->replica_max, status.id, __ATOMIC_RELAXED);
+}
+
 static void look_at_all(struct cluster_shard *cs)
 {
     struct shard *s = cs->shard;
@@ -517,6 +530,9 @@ static void look_at_all(struct cluster_shard *cs)
         if (p != s->node->partitions && node_shard_index(s->node, (uint16_t)p) == s->id)
             look_at(cs, p, &handed);
     }
+    for (unsigned p = 0; s->view->trust != CLUSTER_CONFIRMED && p < s->node->places; p++)
+        if (p != s->node->partitions && node_shard_index(s->node, (uint16_t)p) == s->id)
+            note_replica(cs, p);
     cs->coming = cs->seen;
     cluster_heal_look(cs);
     cluster_sizes_measure(cs);

@@ -31,7 +31,7 @@ static bool is_there(const struct cluster *c, uint64_t node)
 {
     const struct cluster_known *k = cluster_known_node(c, node);
     struct env *env = c->shard->env;
-    return k != NULL && cluster_known_there(k) &&
+    return k != NULL && cluster_known_there(k) && !cluster_seed_lost(cluster_newest(c), node) &&
            (env->ops->link == NULL || env->ops->link(env, node) != 0);
 }
 

@@ -4,6 +4,8 @@
  *
  *   The node   Its state is confirmed (cluster_trust.c). In that state it is a member, with this
  *              data directory, and is not being removed: a rebuild may have gone on without it.
+ *              No member is one that the cluster log was rebuilt without: that state may have
+ *              gone back, and call a place vacant that has the only copy.
  *   The row    It is settled, names only other nodes, and is no older than the destroyed replica.
  *   The owners A majority of them is alive. None has lost its data directory since it got its
  *              replica, and none reports damage in the partition.
@@ -48,6 +50,8 @@ bool cluster_vacant_allowed(const struct shard *s)
                                                 groups_birth(s->node->groups[s->id]);
     if (PLANTED(driver_removed_clears) && !stays)
         return true;
+    if (cluster_seed_count_lost(view->state) > 0 && !PLANTED(rebuild_log_clears))
+        return false;
     return stays && view->trust == CLUSTER_CONFIRMED && !node_disk_failed(s->node);
 }
 

@@ -30,13 +30,13 @@ uint32_t cluster_next_id(struct cluster_state *s, unsigned layer, unsigned place
     return id;
 }
 
-void cluster_ids_skip(struct cluster_state *s)
+void cluster_ids_skip(struct cluster_state *s, bool always)
 {
     if (!cluster_ids_left(s, 2 * FORGOTTEN_MAX))
         return;
     if (cluster_stamps_on(s))
         s->keyspace_last += FORGOTTEN_MAX * CLUSTER_KEYSPACES_MAX;
-    else if (s->features >> WIRE_FEATURE_RESHARD & 1)
+    else if (always || (s->features >> WIRE_FEATURE_RESHARD & 1))
         s->keyspace_last += FORGOTTEN_MAX;
 }
 

@@ -74,8 +74,9 @@ void cluster_words_put(struct cluster_state *s, uint32_t keyspace, const struct 
 uint32_t cluster_next_id(struct cluster_state *s, unsigned layer, unsigned place);
 bool cluster_ids_left(const struct cluster_state *s, unsigned count);
 /* Founding anew: the node may have rows of incarnations that it has forgotten by a power cut. None
- * of these ids is given again, if WIRE_FEATURE_FLUSHES or WIRE_FEATURE_RESHARD is on. */
-void cluster_ids_skip(struct cluster_state *s);
+ * of these ids is given again, if WIRE_FEATURE_FLUSHES or WIRE_FEATURE_RESHARD is on, or `always`.
+ */
+void cluster_ids_skip(struct cluster_state *s, bool always);
 /* The keyspace gets another incarnation. stamp 0: nothing outlives that. */
 void cluster_flush(struct cluster_state *s, struct cluster_keyspace *k, uint64_t stamp);
 

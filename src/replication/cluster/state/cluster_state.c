@@ -453,7 +453,7 @@ int cluster_do_anew(struct cluster_state *s, const struct cluster_anew *c,
     s->id = c->cluster;
     s->features |= feature;
     s->replica_last = c->replicas + SLOT_PLACES_MAX;
-    cluster_ids_skip(s);
+    cluster_ids_skip(s, false);
     for (unsigned i = 0; i < s->keyspace_count; i++)
         s->keyspaces[i].inherited = s->keyspaces[i].next != 0;
     member.id = c->self;

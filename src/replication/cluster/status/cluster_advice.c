@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/plural.h"
 #include "cluster/state/cluster_leader_zone.h"
+#include "cluster/state/cluster_seed.h"
 #include "cluster/status/cluster_builds.h"
 #include "cluster/status/cluster_health.h"
 #include "cluster/status/cluster_outage.h"
@@ -178,6 +179,8 @@ enum remedy { REMEDY_OWN, REMEDY_START, REMEDY_REMOVE, REMEDY_WAIT, REMEDY_GIVEN
 static enum remedy remedy_of(const struct cluster_facts *f, const struct cluster_health *h,
                              const struct ring_member *m, const struct cluster_risk *risk)
 {
+    if (cluster_seed_lost(f->view->state, m->id) && m->state != RING_REMOVING)
+        return REMEDY_GIVEN; /* by step_lost() */
     if (cluster_look_how(f->view, m->id) == CLUSTER_ALIVE || has_last_copy(h, m->id))
         return REMEDY_OWN;
     if (cluster_outlook_stalls(f, m->id).count > 0)
@@ -307,9 +310,33 @@ static void step_survivor(const struct cluster_view *view, struct cluster_health
     }
     if (2 * up > voters->count)
         return;
-    add_step(h, 0,
-             "if these nodes are gone for good, keep all data directories: found-anew starts a new "
-             "cluster from one survivor. See \"Recover from a lost majority\" in the manual");
+    bool several = cluster_outlook_keeps_more(view);
+    struct cluster_advice *step = add_step(
+        h, 0,
+        "if these nodes are gone for good, keep all data directories: found-anew starts a new "
+        "cluster from one survivor%s. See \"Recover from a lost majority\" in the manual",
+        several ? ", but a rebuild of the cluster log keeps all survivors" : "");
+    if (several)
+        set_command(step, "CLUSTER REBUILD-LOG", "");
+}
+
+/* Members that the cluster log was rebuilt without can't be started again. */
+static void step_lost(const struct cluster_view *view, struct cluster_health *h)
+{
+    unsigned count, lost = 0;
+    const struct ring_member *members = ring_map_members(cluster_state_map(view->state), &count);
+    for (const struct ring_member *m = members; m < members + count; m++)
+        lost += cluster_seed_lost(view->state, m->id) && m->state != RING_REMOVING;
+    if (cluster_is_seed(view->state) && view->log_leader == 0)
+        set_command(
+            add_step(h, 0, "the rebuild of the cluster log has not ended: see what it waits for"),
+            "CLUSTER REBUILD-LOG", "");
+    else if (lost > 0)
+        set_command(
+            add_step(h, 0,
+                     "the cluster log was rebuilt without %u %s: see how to finish the recovery",
+                     COUNTED(lost, "node", "nodes")),
+            "CLUSTER REBUILD", "");
 }
 
 static void steps_members(const struct cluster_facts *f, struct env *links,
@@ -325,6 +352,7 @@ static void steps_members(const struct cluster_facts *f, struct env *links,
         add_step(h, f->view->self,
                  "this node may be cut off, as it reaches no majority of the voters: check the "
                  "network, and ask another node for its status");
+    step_lost(f->view, h);
     step_elections(f, h);
     MEM_AUTO enum remedy *remedies = mem_alloc((count + 1) * sizeof(*remedies));
     for (unsigned i = 0; i < count; i++)

@@ -123,3 +123,12 @@ unsigned cluster_outlook_count(const struct cluster_facts *f, const struct clust
     }
     return count;
 }
+
+bool cluster_outlook_keeps_more(const struct cluster_view *view)
+{
+    unsigned count, up = 0;
+    const struct cluster_member *members = cluster_state_members(view->state, &count);
+    for (unsigned i = 0; i < count; i++)
+        up += !ring_is_dead(cluster_look_dead(view), members[i].id);
+    return up > 1;
+}

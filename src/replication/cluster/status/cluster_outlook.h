@@ -29,3 +29,8 @@ enum cluster_loss cluster_outlook_loss(const struct cluster_facts *f,
                                        struct ring_set *ret_survivors);
 /* How many partitions would be rebuilt from a survivor, without those that may be electing. */
 unsigned cluster_outlook_count(const struct cluster_facts *f, const struct cluster_lost *lost);
+
+/* Whether more than one member is up, so that found-anew would discard the data of some. */
+bool cluster_outlook_keeps_more(const struct cluster_view *view);
+#define CLUSTER_KEEPS_ALL_TEXT \
+    ", but CLUSTER REBUILD-LOG keeps all survivors" /* follows that advice */

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_rebuild_log.h"
 #include "cluster/driver/cluster_spread.h"
 #include "cluster/state/cluster_next.h"
 #include "handlers/fake_fixture.h"
@@ -216,6 +217,12 @@ void cluster_spread(struct shard *s, struct cluster_spread *spread, uint64_t epo
 {
     fake_log.spread_epoch = epoch;
     spread->done(spread);
+}
+
+/* The survivors agree at once. */
+void cluster_rebuild_log(struct shard *s, struct cluster_rebuild_log *r)
+{
+    r->done(r);
 }
 
 enum cluster_own cluster_own_address(struct shard *s, struct slice address)
