@@ -83,21 +83,26 @@ static bool is_silent(struct cluster_peers *p, struct slice entry,
                       char address[PEER_ADDRESS_TEXT_BYTES])
 {
     struct peer_address found[PEER_ADDRESSES_OF_NAME];
-    unsigned count = seeker_known(p->seeker, entry, found), families = 0, silent = 0;
-    address[0] = '\0';
+    unsigned count = seeker_known(p->seeker, entry, found), answering = 0, silent = 0;
+    const struct peer_address *last[3] = {0}; /* the last silent one, by family */
     for (unsigned i = 0; i < count; i++) {
         char text[PEER_ADDRESS_TEXT_BYTES];
         unsigned family = found[i].at.ss_family == AF_INET6 ? 2 : 1;
         peer_address_format(&found[i], text);
-        families |= family;
         if (gossip_answers(p->gossip, text) ||
-            cluster_peers_own(p, slice_str(text)) != CLUSTER_OWN_NOT)
-            continue;
-        silent |= family;
-        if (count > 1)
-            strcpy(address, text);
+            cluster_peers_own(p, slice_str(text)) != CLUSTER_OWN_NOT) {
+            answering |= family;
+        } else {
+            silent |= family;
+            last[family] = &found[i];
+        }
     }
-    return silent == families;
+    if ((answering & ~silent) != 0)
+        return false;
+    address[0] = '\0';
+    if (count > 1) /* of the family that the nodes use, if that is known */
+        peer_address_format(last[answering == 2 || silent == 2 ? 2 : 1], address);
+    return true;
 }
 
 void cluster_peers_silent(struct cluster_peers *p, char text[CLUSTER_SILENT_BYTES])
@@ -342,15 +347,22 @@ void cluster_peers_set_cluster(struct cluster_peers *p, uint64_t cluster)
     gossip_set_cluster(p->gossip, cluster);
 }
 
-/* Whether this node is a cluster of its own that has never had another member. After found-anew,
- * `join` has the addresses of the lost members. */
-static bool is_only_member(const struct cluster_view *view, const struct ring_map *map)
+void cluster_peers_invite(struct cluster_peers *p)
+{
+    gossip_set_inviting(p->gossip, true);
+}
+
+/* Whether `join` invites: the cluster still waits for a founder, or has never had another member
+ * than this node. After found-anew, `join` has the addresses of the lost members. */
+static bool is_inviting(const struct cluster_view *view, const struct ring_map *map)
 {
     unsigned count;
     const struct ring_member *members = ring_map_members(map, &count);
     bool anew = cluster_state_id(view->state) != view->cluster ||
                 (cluster_state_features(view->state) >> WIRE_FEATURE_ANEW & 1) != 0;
-    return count == 1 && members[0].id == view->self && ring_map_removed_count(map) == 0 && !anew;
+    bool only = count == 1 && members[0].id == view->self;
+    bool unplaced = ring_map_layers(map) > 0 && ring_map_row(map, 0, 0)->epoch == 0;
+    return (only || unplaced) && ring_map_removed_count(map) == 0 && !anew;
 }
 
 void cluster_peers_view(struct cluster_peers *p, const struct cluster_view *view)
@@ -358,7 +370,7 @@ void cluster_peers_view(struct cluster_peers *p, const struct cluster_view *view
     const struct ring_map *map = view->state != NULL ? cluster_state_map(view->state) : NULL;
     if (map == NULL)
         return;
-    gossip_set_inviting(p->gossip, is_only_member(view, map));
+    gossip_set_inviting(p->gossip, is_inviting(view, map));
     gossip_set_epoch(p->gossip, cluster_state_epoch(view->state));
     gossip_set_slack(p->gossip, timing_slack_us(view->election_ms));
     for (unsigned i = 0; i < view->peer_count; i++) {

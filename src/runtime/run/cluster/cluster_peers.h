@@ -14,6 +14,7 @@ struct cluster_peers;
 int cluster_peers_open(struct server *server, struct cluster_peers **ret_peers,
                        char error[CONFIG_ERROR_BYTES]);
 void cluster_peers_begin(struct cluster_peers *p);      /* takes part in gossip, joins */
+void cluster_peers_invite(struct cluster_peers *p);     /* by `join`, until a view has a map */
 void cluster_peers_leave(struct cluster_peers *p);      /* says goodbye, */
 bool cluster_peers_left(const struct cluster_peers *p); /* and has said it */
 void cluster_peers_stop(struct cluster_peers *p);       /* nothing comes or goes behind it */

@@ -96,6 +96,8 @@ static void peers_begin(struct server_cluster *sc)
 {
     const struct datadir *dir = &sc->server->dir;
     cluster_peers_begin(sc->peers);
+    if (sc->promise.len > 0 && dir->anew == 0) /* another founder may lack the cluster's id */
+        cluster_peers_invite(sc->peers);
     int st = dir->anew == 0 ? known_peers_read(dir->disk, take_known, sc)
                             : dir->disk->ops->unlink(dir->disk, KNOWN_PEERS_FILE);
     if (st < 0 && st != ST_NOTFOUND)
