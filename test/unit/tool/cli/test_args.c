@@ -257,7 +257,7 @@ static void test_cluster(void **state)
     assert_int_equal(a.action, ARGS_COMMAND);
     a = good("-- status");
     assert_int_equal(a.action, ARGS_COMMAND);
-    bad("status --dry-run", "It is for torc import and torc backup restore.");
+    bad("status --dry-run", "It is for torc import, torc backup restore and torc backup prune.");
     bad("import x --watch", "has no effect on torc import");
     bad("cluster plan join --watch", "has no effect on torc cluster plan");
     bad("-n sessions backup create d", "--keyspace has no effect on torc backup create");
