@@ -161,7 +161,7 @@ static void on_record(struct peer_link *link, uint8_t kind, struct slice payload
         if (link->set->ops->record(link, kind, payload) < 0)
             peer_link_close(link, PEER_LINK_GARBAGE);
     } else if (kind == SEALED_PONG) {
-        link->ponged = true;
+        link->pong_us = peer_link_now_us(link);
     } else {
         link->set->counters.unknown++;
     }

@@ -100,7 +100,6 @@ struct peer_link {
     struct peer_address address;
     bool dialed, up, paused, finishing, pong_queued, signal_queued;
     bool referred;           /* `address` is the client port that led to this link */
-    bool ponged;             /* a pong has arrived */
     bool held;               /* only heartbeats and votes leave */
     bool told_end;           /* the other side was told that nothing follows */
     uint64_t output_ends_us; /* since when it takes no more output, 0: it does */
@@ -117,6 +116,7 @@ struct peer_link {
     struct peer_out *late, *late_tail;
     uint64_t queued_bytes, long_bytes; /* long_bytes: those of parts */
     uint64_t begun_us, heard_us, sent_us, pinged_us;
+    uint64_t pong_us;  /* when the last pong arrived, 0: none has */
     uint64_t used_us;  /* the caller's */
     uint64_t waits_us; /* since when a ping is unanswered, 0: none is */
     struct iovec iov[PEER_LINK_PIECES];

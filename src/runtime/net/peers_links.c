@@ -345,16 +345,21 @@ bool peers_hears(const struct peers *p, uint64_t node, uint64_t process)
                             hears(p, peer->call, process));
 }
 
-/* Only still_runs() pings accepted links, so their pongs were sent after a later process began. */
-static bool answers(const struct peer_link *link, uint64_t process)
+/* Only still_runs() pings accepted links, so their pongs were sent after a later process began.
+ * A pong counts until that process must have dialed again. An older one answered the claim of a
+ * copy that is gone, and would make a copy of the node's next restart. */
+static bool answers(const struct peers *p, const struct peer_link *link, uint64_t process)
 {
-    return link != NULL && link->handshake.peer.process == process && link->ponged;
+    uint64_t valid_ms =
+        2 * (uint64_t)p->options.retry_ms_max + SILENT_PINGS * (uint64_t)p->links.limits.ping_ms;
+    return link != NULL && link->handshake.peer.process == process && link->pong_us != 0 &&
+           now_us(p) < link->pong_us + valid_ms * 1000;
 }
 
 bool peers_answers(const struct peers *p, uint64_t node, uint64_t process)
 {
     const struct peer *peer = map64_get(p->nodes, node);
-    return peer != NULL && (answers(peer->in, process) || answers(peer->call, process));
+    return peer != NULL && (answers(p, peer->in, process) || answers(p, peer->call, process));
 }
 
 /* What is not read is not silent. */

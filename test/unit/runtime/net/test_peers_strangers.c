@@ -79,6 +79,31 @@ static void test_next_version(void **state)
     endpoint_stop(&b);
 }
 
+/* Dials as `id`, and returns why that is refused. */
+static enum handshake_refusal claim(unsigned port, const struct handshake_id *id)
+{
+    struct hand h;
+    uint8_t message[HANDSHAKE_BYTES], reply[HANDSHAKE_BYTES];
+    bool has_reply;
+    assert_true(hand_dial(&h, port, id, 1, SECRET)); /* refused only after its proof */
+    assert_true(hand_read(&h, message, sizeof(message)));
+    assert_int_equal(handshake_step(&h.shake, message, &h.cluster_mac.mac, reply, &has_reply),
+                     ST_DENIED);
+    assert_true(hand_closed(&h));
+    close(h.fd);
+    return h.shake.refusal;
+}
+
+/* Like claim(), while data still arrives over the link of the earlier process, but no answer. */
+static enum handshake_refusal claim_unanswered(struct hand *earlier, unsigned port,
+                                               const struct handshake_id *id)
+{
+    hand_send(earlier, SEALED_PING, slice_make(NULL, 0));
+    while (hand_receive(earlier) == SEALED_PING)
+        continue;
+    return claim(port, id);
+}
+
 /* A peer has one inbound link, from its latest incarnation and from a single process. */
 static void test_lives(void **state)
 {
@@ -100,18 +125,9 @@ static void test_lives(void **state)
                 {6, 78, HANDSHAKE_REFUSED_BUSY},   /* the previous boot is still connected, */
                 {6, 78, HANDSHAKE_REFUSED_CLONE}}; /* and has answered since */
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        uint8_t message[HANDSHAKE_BYTES], reply[HANDSHAKE_BYTES];
-        bool has_reply;
         id.boot = rows[i].boot;
         id.process = rows[i].process;
-        assert_true(hand_dial(&third, port, &id, 1, SECRET)); /* refused only after its proof */
-        assert_true(hand_read(&third, message, sizeof(message)));
-        assert_int_equal(
-            handshake_step(&third.shake, message, &third.cluster_mac.mac, reply, &has_reply),
-            ST_DENIED);
-        assert_int_equal(third.shake.refusal, rows[i].why);
-        assert_true(hand_closed(&third));
-        close(third.fd);
+        assert_int_equal(claim(port, &id), rows[i].why);
         if (rows[i].why != HANDSHAKE_REFUSED_BUSY)
             continue;
         assert_int_equal(hand_receive(&second), SEALED_PING);
@@ -119,6 +135,8 @@ static void test_lives(void **state)
         hand_send(&second, SEALED_PING, slice_make(NULL, 0));
         assert_int_equal(hand_receive(&second), SEALED_PONG); /* so the answer was read */
     }
+    id.process = 80; /* a restart, long after that copy: the old answer proves nothing */
+    WAIT_UNTIL(claim_unanswered(&second, port, &id) == HANDSHAKE_REFUSED_BUSY);
     id.boot = 6;
     id.process = 77;
     assert_true(hand_dial(&third, port, &id, 1, SECRET));
