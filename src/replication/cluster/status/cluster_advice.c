@@ -60,12 +60,43 @@ static bool has_last_copy(const struct cluster_health *h, uint64_t node)
     return false;
 }
 
+/* Returns the only live member with the hostname and peer port of `node`, or 0. A pod that has lost
+ * its volume returns as such a member. */
+static uint64_t successor_of(const struct cluster_view *view, uint64_t node)
+{
+    const struct ring_map *map = cluster_state_map(view->state);
+    const char *name = cluster_hostname(&view->hostnames, node);
+    unsigned count, found = 0;
+    uint64_t successor = 0;
+    const struct ring_member *members = ring_map_members(map, &count);
+    for (const struct ring_member *m = members; name[0] != '\0' && m < members + count; m++) {
+        if (m->peer_port != ring_map_member(map, node)->peer_port ||
+            strcmp(cluster_hostname(&view->hostnames, m->id), name) != 0 ||
+            cluster_look_how(view, m->id) != CLUSTER_ALIVE)
+            continue;
+        successor = m->id;
+        found++;
+    }
+    return found == 1 ? successor : 0;
+}
+
+static void step_replace(struct cluster_health *h, uint64_t node, const char *name,
+                         const char *successor)
+{
+    struct cluster_advice *step =
+        add_step(h, node, "replace node %s if its data is lost: node %s now has its host name",
+                 name, successor);
+    if (step != NULL && snprintf(step->command, sizeof(step->command), "CLUSTER REPLACE %s %s",
+                                 name, successor) >= (int)sizeof(step->command))
+        step->command[0] = '\0'; /* a truncated name could select another node */
+}
+
 /* Advice for an unreachable member. Suggests its removal only if no majority depends on it, and
  * no damaged replica. */
 static void step_away(const struct cluster_view *view, struct cluster_health *h, uint64_t node,
                       const struct cluster_risk *risk)
 {
-    uint64_t epoch;
+    uint64_t epoch, successor = successor_of(view, node);
     const char *name = cluster_look_name(view, node);
     if (risk->own > 0)
         add_step(h, node, "start node %s again: without it %u %s no majority", name,
@@ -76,6 +107,8 @@ static void step_away(const struct cluster_view *view, struct cluster_health *h,
         add_step(h, node, "start node %s again: it has the only whole copy of damaged rows", name);
     else if (risk->log) /* a removal needs the cluster log */
         add_step(h, node, "start node %s again", name);
+    else if (successor != 0)
+        step_replace(h, node, name, cluster_look_name(view, successor));
     else
         set_command(
             add_step(h, node, "start node %s again, or remove it if it is gone for good", name),

@@ -94,6 +94,33 @@ static void test_removal_waits_for_a_dead_node(void **state)
     expect_in("CLUSTER STATUS", "CLUSTER REMOVE n6");
 }
 
+/* Gives the node with this number the host name and peer port of a pod. */
+static void put_in_pod(unsigned number)
+{
+    struct cluster_view *view = node->shards[0].shard->view;
+    uint64_t id = fake_member(number - 1);
+    ((struct ring_member *)ring_map_member(cluster_state_map(view->state), id))->peer_port = 7401;
+    cluster_hostname_set(&view->hostnames, id, slice_str("torc-2"));
+    assess();
+}
+
+static void test_lost_volume(void **state)
+{
+    const char *start = "start node n3 again, or remove it if it is gone for good";
+    found(9);
+    KILL(3);
+    put_in_pod(3);
+    cluster_hostname_set(&node->shards[0].shard->view->hostnames, fake_member(3),
+                         slice_str("torc-2")); /* on another port */
+    assess();
+    expect_step(0, start, "CLUSTER REMOVE n3");
+    put_in_pod(6);
+    expect_step(0, "replace node n3 if its data is lost: node n6 now has its host name",
+                "CLUSTER REPLACE n3 n6");
+    put_in_pod(9); /* the name stands for several machines */
+    expect_step(0, start, "CLUSTER REMOVE n3");
+}
+
 static void test_zone_needs_evidence(void **state)
 {
     const enum cluster_reach hows[] = {CLUSTER_SUSPECT, CLUSTER_UNKNOWN, CLUSTER_LEFT};
@@ -203,6 +230,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         THREE(test_zone_is_down),
         THREE(test_removal_waits_for_a_dead_node),
+        THREE(test_lost_volume),
         THREE(test_zone_needs_evidence),
         THREE(test_learner_is_not_blamed),
         THREE(test_part_of_a_zone),
