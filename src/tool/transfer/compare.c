@@ -12,6 +12,7 @@
 #include "client/now.h"
 #include "client/progress.h"
 #include "client/quote.h"
+#include "ring/slot.h"
 #include "transfer/follow/held.h"
 #include "types/hyperloglog.h"
 
@@ -72,9 +73,10 @@ struct comparison {
     struct masters *source;
     struct scan_from target;
     const char *database;
-    char key_title[CLIENT_KEYSPACE_BYTES_MAX + 16]; /* names it */
+    char key_title[CLIENT_KEYSPACE_BYTES_MAX + 16];    /* names it */
+    char target_title[CLIENT_KEYSPACE_BYTES_MAX + 16]; /* for a key that only Torc has */
     enum scan_times times; /* Redis 6 lacks them, and also the counters of streams */
-    uint64_t keys, different, held, excused, evicted;
+    uint64_t keys, different, held, excused, evicted, foreign;
     bool scans_target; /* the keys are those that Torc has listed */
     struct progress progress;
 };
@@ -264,7 +266,7 @@ static void judge(struct comparison *c, size_t node, struct slice key, const str
         c->source->evictions[node]--;
         c->evicted++;
     } else if (why != NULL) {
-        tell(c, c->key_title, key, why);
+        tell(c, is_extra ? c->target_title : c->key_title, key, why);
     } else if (source->left_out > 0 && c->excused++ < SHOWN_MAX) {
         sink_mark_key(&mark, key);
         fprintf(stderr,
@@ -327,6 +329,23 @@ int compare_count_changed(struct masters *source, const char *database, struct c
 
 /* --- databases --- */
 
+/* Moves the keys that clients can read at `node` to the front, and returns only those. */
+static struct resp_reply without_foreign(struct comparison *c, size_t node, struct resp_reply *all)
+{
+    const struct masters_map *map = &c->source->map;
+    struct resp_reply own = {.items = all->items};
+    for (size_t i = 0; i < all->count; i++) {
+        const struct resp_reply key = all->items[i];
+        size_t slot = slot_of(resp_reply_text(&key));
+        if (map->owner[slot] != node && map->importer[slot] != node)
+            continue;
+        all->items[i] = all->items[own.count];
+        all->items[own.count++] = key;
+    }
+    c->foreign += all->count - own.count;
+    return own;
+}
+
 static int compare_node(struct comparison *c, size_t node, struct failure *failure)
 {
     struct masters_cursor cursor = {"0"};
@@ -335,8 +354,10 @@ static int compare_node(struct comparison *c, size_t node, struct failure *failu
         REPLY_AUTO struct resp_reply page = {0};
         st = masters_scan(c->source, node, c->database, "MATCH", c->args->match, &cursor, failure,
                           &page);
-        if (st == 0)
-            st = masters_read(c->source, c->database, &page.items[1], compare_at, c, failure);
+        if (st < 0)
+            return st;
+        struct resp_reply keys = without_foreign(c, node, &page.items[1]);
+        st = masters_read(c->source, c->database, &keys, compare_at, c, failure);
     } while (st == 0 && strcmp(cursor.text, "0") != 0);
     return st;
 }
@@ -370,6 +391,12 @@ static int compare_database(struct comparison *c, const char *name, struct failu
         tell(c, "database", slice_str(name), "is missing in Torc");
         return 0;
     }
+    const struct client *target = c->target.client;
+    if (c->args->all || target->keyspace_name[0] != '\0')
+        snprintf(c->target_title, sizeof(c->target_title), "database %s: key",
+                 c->args->all ? name : target->keyspace_name);
+    else
+        snprintf(c->target_title, sizeof(c->target_title), "database %d: key", target->keyspace);
     c->scans_target = false;
     if (st == 0)
         st = compare_nodes(c, failure);
@@ -491,6 +518,11 @@ static void print_summary(const struct comparison *c)
                 "torc: %" PRIu64 " %s only in Torc, and accepted: the source has evicted at least "
                 "as many meanwhile.\n",
                 COUNTED(c->evicted, "key is", "keys are"));
+    if (c->foreign > 0)
+        fprintf(stderr,
+                "torc: not compared, because their master does not own their slot: %" PRIu64
+                " %s\n",
+                COUNTED(c->foreign, "key", "keys"));
     char evicted[40] = "";
     if (c->evicted > 0)
         snprintf(evicted, sizeof(evicted), ",\"evicted\":%" PRIu64, c->evicted);
