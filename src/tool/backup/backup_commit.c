@@ -14,7 +14,8 @@
 #define CLAIM       "running/create-" /* so it expires like any lock (backup/backup_turns.h) */
 #define NAMES_TRIED 100
 
-/* Returns ST_EXISTS if the name is taken. */
+/* Returns ST_EXISTS if the name or a later one of its second is taken: older builds sort by name.
+ */
 static int put_named(struct store *s, const struct backup_manifest *m, const char *name,
                      struct failure *failure)
 {
@@ -35,7 +36,8 @@ static int put_named(struct store *s, const struct backup_manifest *m, const cha
     if (st == 0) /* after the claims, which are removed only once their manifest is stored */
         st = backup_partial_list_all(s, failure, &backups);
     for (size_t i = 0; i < backups.count && st == 0; i++)
-        st = strcmp(backups.items[i].name, object) == 0 ? ST_EXISTS : 0;
+        if (strncmp(backups.items[i].name, object, BACKUP_FOLDER_BYTES + BACKUP_SECOND_CHARS) == 0)
+            st = strcmp(backups.items[i].name, object) >= 0 ? ST_EXISTS : 0;
     if (st == 0)
         st = backup_order_place(s, &backups, m->previous, name, failure);
     if (st == 0)

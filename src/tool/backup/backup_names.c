@@ -25,7 +25,7 @@ bool backup_names_is_own(const char *object)
         BACKUP_CHANGES BACKUP "/" BACKUP_SUMMARY,
         BACKUP_HOLDS X4(X4(HEX)) "-*",
         BACKUP_FOLLOWS X4(X4(HEX)),
-        "running/@(create|prune)-*",
+        "running/@(create|prune|clock)-*",
     };
     for (size_t i = 0; i < sizeof(patterns) / sizeof(patterns[0]); i++)
         if (fnmatch(patterns[i], object, FNM_PATHNAME | FNM_EXTMATCH) == 0)

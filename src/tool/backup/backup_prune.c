@@ -296,5 +296,10 @@ int backup_prune_dry(struct store *s, struct backup_keep keep, struct failure *f
                      struct buffer *names, struct backup_pruned *ret_pruned)
 {
     struct pruning p = {.store = s, .dry_run = true, .store_ms = wall_ms(), .names = names};
+    int st = backup_hold_list(s, 0, false, failure, &p.holds); /* of any age */
+    if (st < 0)
+        return st;
+    if (p.holds.count > 0) /* otherwise a dry run writes nothing */
+        p.store_ms = turn_read_clock(s);
     return run(&p, keep, failure, ret_pruned);
 }

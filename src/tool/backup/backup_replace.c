@@ -18,6 +18,7 @@
 #include "client/retry.h"
 
 #define UNCHANGED   "nothing was deleted or restored: "
+#define UNCONFIRMED "the restore was not confirmed."
 #define WORDS_MAX   6
 #define SPACE_TIMES 2 /* a node compresses less than a backup, and needs space to compact */
 
@@ -324,7 +325,7 @@ int backup_replace_confirm(struct client *client, const struct backup_replace *r
     client_disconnect(client); /* the server may close an idle connection */
     if (question_confirm(r->options->asker, buffer_slice(&text)))
         return 0;
-    return failure_set(failure, ST_AGAIN, "the restore was not confirmed.");
+    return failure_set(failure, ST_AGAIN, UNCONFIRMED);
 }
 
 int backup_replace_check(struct client *client, struct backup_replace *r, struct failure *failure)
@@ -348,6 +349,13 @@ int backup_replace_check(struct client *client, struct backup_replace *r, struct
             (r->target->clustered ? check_members : check_standalone)(client, r, replaced, failure);
     r->deleted_keys = keys;
     return st;
+}
+
+void backup_replace_say_unchanged(struct failure *failure)
+{
+    const struct failure why = *failure;
+    if (strstr(why.text, "nothing was") == NULL && strcmp(why.text, UNCONFIRMED) != 0)
+        failure_set(failure, why.status, UNCHANGED "%.600s", why.text);
 }
 
 int backup_replace_delete(struct client *client, const struct backup_selection *only,

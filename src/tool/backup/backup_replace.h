@@ -35,3 +35,5 @@ int backup_replace_confirm(struct client *client, const struct backup_replace *r
 /* The selected keyspace must exist. */
 int backup_replace_delete(struct client *client, const struct backup_selection *only,
                           struct failure *failure);
+/* Adds to a failure of the checks that nothing was deleted, unless that is clear from it. */
+void backup_replace_say_unchanged(struct failure *failure);

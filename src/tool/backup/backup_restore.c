@@ -186,6 +186,8 @@ int backup_restore(struct client *client, struct store *store, const struct back
                            "--with-users` stores them.");
     backup_restore_begin_lanes(&r);
     int st = backup_restore_plan(&r, failure);
+    if (st < 0 && options->only.replace)
+        backup_replace_say_unchanged(failure);
     if (st == 0 && !options->dry_run)
         st = write_all(&r, failure);
     backup_restore_end_lanes(&r, &counts);

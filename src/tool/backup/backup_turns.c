@@ -123,6 +123,22 @@ int turn_wait_for_prune(struct store *s, struct failure *failure)
     }
 }
 
+uint64_t turn_read_clock(struct store *s)
+{
+    char name[TURN_NAME_BYTES];
+    struct store_list list = {0};
+    struct failure ignored; /* a leftover object expires like a lock, and blocks nothing */
+    snprintf(name, sizeof(name), FOLDER "clock-%08x", (unsigned)randombytes_random());
+    if (store_touch(s, name, &ignored) < 0)
+        return wall_ms();
+    const struct store_object *own =
+        store_list(s, FOLDER, &ignored, &list) == 0 ? store_list_find(&list, name) : NULL;
+    uint64_t store_ms = own != NULL ? own->changed_ms : wall_ms();
+    store_list_free(&list);
+    store_remove(s, name, &ignored);
+    return store_ms;
+}
+
 static int check_held(const struct turn *t, struct failure *failure)
 {
     if (t->renewed_ms == 0 || wall_ms() < t->renewed_ms + LAPSE_MS)

@@ -24,6 +24,8 @@ int turn_renew(struct turn *t, struct failure *failure);
 void turn_end(struct turn *t);
 /* Waits until no prune is running. Takes no lock, so the next prune may begin at once. */
 int turn_wait_for_prune(struct store *s, struct failure *failure);
+/* The store's time, read from a temporary object. With read-only access it is this machine's. */
+uint64_t turn_read_clock(struct store *s);
 
 /* Removes a lock or a hold that is older than life_ms at store_ms, and returns true. One that is
  * dated as far ahead is dated again, so that it expires although a clock was set back. */
