@@ -285,6 +285,8 @@ static int watch_leave(const struct args *args, struct client *client,
                        const struct resp_reply *before)
 {
     REPLY_AUTO struct resp_reply begun = {0}, after = {0};
+    if (before->type == RESP_REPLY_ERROR) /* this user may not see the members */
+        return watch_moves(args, client, (struct goal){0});
     if (!cluster_ask_for(client, "STATUS", &begun))
         return CLI_ERROR;
     int code = watch_moves(args, client, (struct goal){.begun = &begun, .leave = true});
