@@ -620,11 +620,11 @@ void cluster_health_say(const struct cluster_facts *f, const struct cluster_heal
     }
     if (h->reason_count == 0)
         buffer_append_str(out, "All keys are served.");
-    else if (down || h->stands)
-        buffer_printf(out, "%c%s.%s", toupper((unsigned char)first[0]), first + 1,
-                      down && (h->outage > 0 || !h->stands) ? " Not all keys are served." : "");
+    else if (h->stands && first == h->reasons[0])
+        buffer_printf(out, "%c%s.", toupper((unsigned char)first[0]), first + 1);
     else
-        buffer_printf(out, "All keys are served, but %s.", first);
+        buffer_printf(out, "%s%s.",
+                      down ? "Not all keys are served: " : "All keys are served, but ", first);
     if (h->step_count > 0)
         buffer_printf(out, " Next: %s.", h->steps[0].text);
     else if (!down && h->risks != NULL)

@@ -273,8 +273,8 @@ static void test_next(void **state)
                 "if it is gone for good.");
     fake_reach[1] = CLUSTER_DEAD;
     fake_publish(); /* neither dead node can be removed */
-    expect_says("256 partitions have no majority of replicas, in keyspace 0. Not all keys are "
-                "served. Next: this node may be cut off, as it reaches no majority of the voters: "
+    expect_says("Not all keys are served: 256 partitions have no majority of replicas, in keyspace "
+                "0. Next: this node may be cut off, as it reaches no majority of the voters: "
                 "check the network, and ask another node for its status.");
     assert_null(strstr(ask_text("CLUSTER STATUS"), "CLUSTER REMOVE"));
     expect_in("CLUSTER STATUS", "start node n2 again: without it 256 partitions have no majority");
@@ -286,8 +286,8 @@ static void test_headline_names_the_outage(void **state)
     fake_reach[2] = CLUSTER_DEAD;
     fake_publish();
     node->node->audit = NODE_AUDIT_REFUSES;
-    expect_says("This node refuses audited commands: its audit log is required, and can't be "
-                "written. Not all keys are served. Next: see whether the disk of this node's "
+    expect_says("Not all keys are served: this node refuses audited commands: its audit log is "
+                "required, and can't be written. Next: see whether the disk of this node's "
                 "audit-log-file is full, or hangs.");
 }
 

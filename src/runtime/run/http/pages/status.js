@@ -193,8 +193,12 @@ function drawHealth(s) {
   setHealth(state);
   document.title = [WORDS[state], s.cluster_name, s.node.name, "Torc"].filter(Boolean).join(" – ");
   show("word", WORDS[state]);
-  show("says", s.says);
-  const headline = Math.max(0, reasons.findIndex((reason) => s.says.toLowerCase().startsWith(`${reason.toLowerCase()}.`)));
+  // The sentence names the impact before the reason. The headline begins with the reason.
+  const [opening = "", impact] = /^((?:Not all|All) keys are served)(?::|, but) /.exec(s.says) ?? [];
+  const rest = s.says.slice(opening.length);
+  const headline = Math.max(0, reasons.findIndex((reason) => rest.toLowerCase().startsWith(`${reason.toLowerCase()}.`)));
+  const end = reasons[headline]?.length;
+  show("says", impact && end ? `${rest[0].toUpperCase()}${rest.slice(1, end)}. ${impact}${rest.slice(end)}` : s.says);
   show("reasons", ...reasons.filter((_, i) => i !== headline).map((reason) => make("li", "", `Also: ${reason}.`)), stale);
   // The text of the first step is in the sentence above, so its command stands right below it.
   show("next", ...steps.filter((step, i) => i > 0 || step.command).map((step) =>
