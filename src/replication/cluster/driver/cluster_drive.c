@@ -644,6 +644,13 @@ static void anew_turn(struct cluster *c)
     uint64_t replica = o->anew + c->group;
     if (o->anew == 0 || c->load_wanted || c->own_busy || c->shard->now_us < c->drive_us)
         return;
+    const struct engine_partition *rows = engine_partition(c->shard->engine, (uint16_t)c->group);
+    if (g == NULL && rows->flushed_index < rows->index) {
+        /* A replay drops a plain row that a replica's record follows (node/node_replay.c). */
+        shard_flush(c->shard);
+        c->drive_us = c->shard->now_us + AGAIN_US / 10;
+        return;
+    }
     if (g == NULL) {
         struct raft_config config = {0};
         raft_config_set(&config, replica, o->self, RAFT_VOTER);
