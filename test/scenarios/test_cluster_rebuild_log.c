@@ -92,11 +92,66 @@ static void test_an_old_seed_takes_no_change_back(void **state)
     rig_end(&rig);
 }
 
+/* The leader that the node's replica of the log knows; 0: none. */
+static uint64_t leader_at(unsigned node)
+{
+    const struct group *g = cluster_group(host(node)->cluster);
+    return g != NULL ? group_leader_node(g) : 0;
+}
+
+/* Three of the state's five voters survive, but two of them have yet to get their votes. A learner
+ * never stands for election, so it goes on naming the dead leader. */
+static void test_voters_that_cannot_elect(void **state)
+{
+    rig_start(&rig, 3);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 60000);
+    node_start(&rig, 4, 0, true);
+    node_start(&rig, 5, 0, true);
+    rig_run(&rig, 1);
+    for (unsigned ms = 0; ms < 60000 && leader_at(4) == 0; ms++)
+        rig_run(&rig, 1);
+    unsigned leader = (unsigned)leader_at(4), kept = leader % 3 + 1;
+    assert_in_range(leader, 1, 3);
+    const struct cluster_lost lost = {.count = 2, .list = {leader, kept % 3 + 1}};
+    for (unsigned i = 0; i < lost.count; i++)
+        process_die(rig.sim.p[lost.list[i]], PROCESS_KILL);
+    rig_run(&rig, 5000);
+    assert_int_equal(rebuild(kept, &lost), ST_DENIED);
+    assert_non_null(strstr(request.why, "the cluster log has a majority"));
+    assert_int_equal(leader_at(4), leader);
+    assert_int_equal(rebuild(kept, &lost), 0); /* ten seconds later */
+    assert_int_equal(cluster_generation(host(4)->cluster->newest_epoch), 1);
+    rig_end(&rig);
+}
+
+/* Gossip takes the leader for dead, but its link to the survivor works: the two are a majority. */
+static void test_a_leader_that_only_gossip_misses(void **state)
+{
+    rig_start(&rig, 4);
+    for (unsigned i = 1; i <= 3; i++)
+        node_start(&rig, i, 3, true);
+    settle(&rig, 3, 60000);
+    unsigned leader = (unsigned)leader_at(1), kept = leader % 3 + 1, dead = kept % 3 + 1;
+    process_die(rig.sim.p[dead], PROCESS_KILL);
+    rig.sim.unseen = leader;
+    rig_run(&rig, 15000);
+    assert_true(group_leads(cluster_group(host(leader)->cluster)));
+    assert_int_equal(rebuild(kept, &(struct cluster_lost){.count = 2, .list = {leader, dead}}),
+                     ST_AGAIN);
+    assert_non_null(strstr(request.why, "still hears from a leader"));
+    assert_int_equal(cluster_generation(host(kept)->cluster->newest_epoch), 0);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_replica_that_no_state_knows),
         cmocka_unit_test(test_an_old_seed_takes_no_change_back),
+        cmocka_unit_test(test_voters_that_cannot_elect),
+        cmocka_unit_test(test_a_leader_that_only_gossip_misses),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,10 +20,25 @@
 /* The log's configuration may lag behind the state's voters. So a log that has been without a
  * leader for this long counts as lost, even if most of these voters survive. */
 #define LEADERLESS_US UINT64_C(10000000)
+#define FOLLOWS_US    UINT64_C(2000000) /* a leader that was heard this recently may be alive */
 
-enum { REPORT_LEADS = 1, REPORT_HAD_LEADER = 2, REPORT_STORED = 4, REPORT_UNWRITABLE = 8 };
+enum {
+    REPORT_LEADS = 1,
+    REPORT_HAD_LEADER = 2,
+    REPORT_STORED = 4,
+    REPORT_UNWRITABLE = 8,
+    REPORT_FOLLOWS = 16,
+};
 
 /* --- reports --- */
+
+/* When this node last heard from a leader of the log; 0: never. Knowing a leader proves nothing: a
+ * learner names a dead one for good. */
+static uint64_t leader_heard_us(const struct cluster *c)
+{
+    const struct group *g = cluster_group(c);
+    return g != NULL && group_leader_node(g) != 0 ? raft_heard_us(group_raft(g)) : 0;
+}
 
 static struct message_cluster_report own_report(const struct cluster *c, uint64_t asked_us)
 {
@@ -40,6 +55,9 @@ static struct message_cluster_report own_report(const struct cluster *c, uint64_
         report.flags |= REPORT_LEADS;
     if (c->shard->now_us < c->rebuild.led_us + timing_wait_us(node, LEADERLESS_US))
         report.flags |= REPORT_HAD_LEADER;
+    if (leader_heard_us(c) != 0 &&
+        c->shard->now_us < leader_heard_us(c) + timing_wait_us(node, FOLLOWS_US))
+        report.flags |= REPORT_FOLLOWS;
     if (cluster_reseed_stored(c))
         report.flags |= REPORT_STORED;
     if (node_disk_failed(node) || engine_partition(c->shard->engine, (uint16_t)c->group)->unknown)
@@ -256,6 +274,12 @@ static int advance(struct cluster *c, struct cluster_rebuild_log *r)
                  "the cluster log has a majority: CLUSTER REBUILD lists partitions that have none");
         return marked ? ST_AGAIN : ST_DENIED;
     }
+    if (found.flags & REPORT_FOLLOWS) {
+        snprintf(r->why, sizeof(r->why),
+                 "a survivor still hears from a leader of the cluster log: stop the lost nodes, "
+                 "or fix the network");
+        return ST_AGAIN;
+    }
     if (!r->force)
         return 0;
     if (marked && found.one_hash && cluster_is_seed(s))
@@ -298,8 +322,10 @@ void cluster_rebuild_log_turn(struct cluster *c)
 {
     const struct group *g = cluster_group(c);
     uint64_t now_us = c->shard->now_us;
-    if (c->rebuild.led_us == 0 || (g != NULL && (group_leads(g) || group_leader_node(g) != 0)))
+    if (c->rebuild.led_us == 0 || (g != NULL && group_leads(g)))
         c->rebuild.led_us = now_us;
+    else if (leader_heard_us(c) > c->rebuild.led_us)
+        c->rebuild.led_us = leader_heard_us(c);
     if (c->state_news || c->newest_epoch == 0)
         return; /* the view is not that of the newest state */
     bool waits = cluster_reseed_turn(c);
