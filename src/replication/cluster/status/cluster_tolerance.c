@@ -78,15 +78,22 @@ static void warn_numbers(const struct cluster_view *view, const struct cluster_k
     SAY(w->remedy.command, "KEYSPACE ALTER %s READ %u WRITE %u", k->name, majority, majority);
 }
 
-static void warn_voters(const struct cluster_state *state, struct cluster_warnings *all)
+static void warn_voters(const struct cluster_view *view, struct cluster_warnings *all)
 {
     uint64_t epoch;
-    unsigned voters = cluster_state_voters(state, &epoch)->count;
+    unsigned count, live = 0, voters = cluster_state_voters(view->state, &epoch)->count;
     struct cluster_warning *w = voters < TOLERANT ? add_warning(all) : NULL;
     if (w == NULL)
         return;
     SAY(w->text, "the cluster log has %u voter%s, so losing one stops all changes to the cluster",
         voters, voters == 1 ? "" : "s");
+    const struct ring_member *members = ring_map_members(cluster_state_map(view->state), &count);
+    for (unsigned i = 0; i < count; i++)
+        live += cluster_look_live(view, members[i].id);
+    if (live < TOLERANT) {
+        SAY(w->remedy.text, "start or add nodes until three are alive: then they become voters");
+        return;
+    }
     SAY(w->remedy.text, "wait until the new nodes have their partitions: then they become voters");
     SAY(w->remedy.command, "CLUSTER MOVES");
 }
@@ -164,7 +171,7 @@ void cluster_warnings(const struct cluster_facts *f, const struct cluster_health
     const struct cluster_keyspace *keyspaces = cluster_state_keyspaces(state, &count);
     for (unsigned used = cluster_state_layers(state); used != 0; used &= used - 1)
         warn_replicas(f->view, (unsigned)__builtin_ctz(used), ret_warnings);
-    warn_voters(state, ret_warnings);
+    warn_voters(f->view, ret_warnings);
     warn_zones(f->view, ret_warnings);
     for (unsigned i = 0; i < count; i++)
         warn_numbers(f->view, &keyspaces[i], ret_warnings);

@@ -102,6 +102,9 @@ static void test_few_voters(void **state)
     expect_says("All keys are served. The cluster log has 2 voters, so losing one stops all "
                 "changes to the cluster. Next: wait until the new nodes have their partitions: "
                 "then they become voters.");
+    fake_reach[2] = CLUSTER_DEAD;
+    fake_publish();
+    expect_in("CLUSTER STATUS", "start or add nodes until three are alive");
 }
 
 static void set_zones(const char *first, const char *second, const char *third)
