@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cluster/driver/cluster.h"
+#include "cluster/driver/cluster_rebuild_log.h"
 #include "cluster/driver/cluster_spread.h"
 #include "reach_rig.h"
 
@@ -39,6 +40,11 @@ void cluster_propose(struct shard *s, struct cluster_proposal *p, struct slice c
 void cluster_spread(struct shard *s, struct cluster_spread *spread, uint64_t epoch)
 {
     spread->done(spread);
+}
+
+void cluster_rebuild_log(struct shard *s, struct cluster_rebuild_log *r)
+{
+    r->done(r);
 }
 
 enum cluster_own cluster_own_address(struct shard *s, struct slice address)
