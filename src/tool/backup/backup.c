@@ -68,13 +68,13 @@ static int give_way(struct client *client, struct failure *failure)
     return 0; /* also if the priority could not be changed */
 }
 
-static int follow(struct asked *a, bool for_good, struct failure *failure, bool *ret_new)
+static int follow(struct asked *a, struct failure *failure, bool *ret_new)
 {
     struct backup_origin origin;
     int st = backup_origin_get(a->client, failure, &origin);
     if (st < 0)
         return st;
-    st = backup_origin_follow(a->store, &origin, for_good, failure, ret_new);
+    st = backup_origin_follow(a->store, &origin, failure, ret_new);
     backup_origin_free(&origin);
     return st;
 }
@@ -111,7 +111,7 @@ static int create(struct asked *a, struct failure *failure)
     bool other;
     int st = give_way(a->client, failure);
     if (st == 0 && a->args->new_cluster)
-        st = follow(a, true, failure, &other);
+        st = follow(a, failure, &other);
     if (st < 0)
         return st;
     if (!a->args->partial)
@@ -420,7 +420,7 @@ static void go_on(struct asked *a, const char *name)
     struct failure why;
     struct backup_manifest m;
     bool other = false;
-    if (follow(a, false, &why, &other) < 0)
+    if (follow(a, &why, &other) < 0)
         fprintf(
             stderr,
             "torc: the first backup of this cluster there needs --new-cluster, as that can't be "

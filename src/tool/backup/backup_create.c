@@ -261,8 +261,6 @@ int backup_create(struct client *client, struct store *store, struct backup_wish
         st = store_sync(store, failure);
     if (st == 0)
         backup_origin_followed(store, m.lack_count > 0 ? &c.origin : NULL);
-    if (st == 0 && m.lack_count == 0)
-        backup_origin_reclaim(store, &c.origin);
     if (st == 0)
         remove_notes(&c, &m);
     made.new_bytes = c.new_bytes;

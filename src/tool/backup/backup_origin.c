@@ -1,6 +1,5 @@
 #include "backup/backup_origin.h"
 
-#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,8 +7,7 @@
 #include "backup/backup_names.h"
 #include "backup/backup_source.h"
 
-#define ORIGINAL   "-original"
-#define MARK_BYTES (sizeof(BACKUP_FOLLOWS ORIGINAL) + BACKUP_ID_CHARS)
+#define MARK_BYTES (sizeof(BACKUP_FOLLOWS) + BACKUP_ID_CHARS)
 
 int backup_origin_get(struct client *client, struct failure *failure,
                       struct backup_origin *ret_origin)
@@ -57,34 +55,9 @@ void backup_origin_name(const struct backup_origin *o, char ret_id[BACKUP_ID_CHA
 
 /* --- which cluster may continue the backups --- */
 
-static void mark_name(const void *id, const char *ending, char name[MARK_BYTES])
+static void mark_name(const uint8_t *id, char name[MARK_BYTES])
 {
-    snprintf(name, MARK_BYTES, BACKUP_FOLLOWS "%.*s%s", BACKUP_ID_CHARS, (const char *)id, ending);
-}
-
-static bool is_original(const struct store_list *marks, const struct backup_origin *o)
-{
-    char mark[MARK_BYTES];
-    for (size_t at = 0; at < o->ids.len; at += BACKUP_ID_CHARS) {
-        mark_name(o->ids.data + at, ORIGINAL, mark);
-        if (store_list_find(marks, mark) != NULL)
-            return true;
-    }
-    return false;
-}
-
-/* Removes the marks of all originals. With `only_if`, only if that cluster is one of them. */
-static int forget_originals(struct store *s, const struct backup_origin *only_if,
-                            struct failure *failure)
-{
-    struct store_list marks = {0};
-    int st = store_list(s, BACKUP_FOLLOWS, failure, &marks);
-    bool forgets = only_if == NULL || is_original(&marks, only_if);
-    for (size_t i = 0; i < marks.count && forgets && st == 0; i++)
-        if (fnmatch(BACKUP_FOLLOWS "*" ORIGINAL, marks.items[i].name, FNM_PATHNAME) == 0)
-            st = store_remove(s, marks.items[i].name, failure);
-    store_list_free(&marks);
-    return st;
+    snprintf(name, MARK_BYTES, BACKUP_FOLLOWS "%.*s", BACKUP_ID_CHARS, (const char *)id);
 }
 
 /* Whether the mark was made before backup `last`. Older builds write only a newline, and don't
@@ -97,21 +70,14 @@ static bool has_lapsed(struct store *s, const char *mark, const char *last)
            !slice_equal(buffer_slice(&text), slice_str(last));
 }
 
-struct latest {
-    char name[BACKUP_NAME_BYTES]; /* "": there is no backup */
-    char cluster[BACKUP_ID_CHARS + 1];
-    uint64_t rows;
-    bool is_taken_back; /* `o` may follow it only as an original */
-};
-
-/* *ret_may: cluster `o` may make the next backup. */
+/* *ret_may: cluster `o` may make the next backup. name: set to the latest backup; "": none. */
 static int look(struct store *s, const struct backup_origin *o, struct failure *failure,
-                struct latest *ret_latest, bool *ret_may)
+                char name[BACKUP_NAME_BYTES], uint64_t *ret_rows, bool *ret_may)
 {
     struct store_list all, marks;
     struct backup_manifest m;
-    char mark[MARK_BYTES], *name = ret_latest->name;
-    *ret_latest = (struct latest){0};
+    char mark[MARK_BYTES];
+    name[0] = '\0';
     *ret_may = true;
     int st = backup_manifest_list(s, failure, &all);
     if (st == 0 && all.count > 0)
@@ -125,8 +91,7 @@ static int look(struct store *s, const struct backup_origin *o, struct failure *
     if (st < 0) /* its cluster is unknown, and the next backup does not depend on it */
         return st == ST_CORRUPT || st == ST_NOTFOUND ? 0 : st;
     *ret_may = backup_origin_may_be(o, m.cluster);
-    ret_latest->rows = backup_manifest_rows(&m);
-    memcpy(ret_latest->cluster, m.cluster, sizeof(m.cluster));
+    *ret_rows = backup_manifest_rows(&m);
     backup_manifest_free(&m);
     if (*ret_may)
         return 0;
@@ -134,61 +99,44 @@ static int look(struct store *s, const struct backup_origin *o, struct failure *
     if (st < 0)
         return st;
     for (size_t at = 0; at < o->ids.len; at += BACKUP_ID_CHARS) {
-        mark_name(o->ids.data + at, "", mark);
+        mark_name(o->ids.data + at, mark);
         *ret_may |= store_list_find(&marks, mark) != NULL && !has_lapsed(s, mark, name);
     }
-    ret_latest->is_taken_back = !*ret_may && is_original(&marks, o);
-    *ret_may |= ret_latest->is_taken_back;
     store_list_free(&marks);
     return 0;
 }
 
 int backup_origin_check(struct store *s, const struct backup_origin *o, struct failure *failure)
 {
-    struct latest last;
+    char name[BACKUP_NAME_BYTES];
+    uint64_t rows = 0;
     bool may;
-    int st = look(s, o, failure, &last, &may);
-    if (last.is_taken_back)
-        fprintf(stderr,
-                "torc: WARNING: the last backup there, %s, is of a cluster that was restored from "
-                "this one. This cluster takes the store back. The other's backups stay until they "
-                "are pruned, and its next one is refused.\n",
-                last.name);
+    int st = look(s, o, failure, name, &rows, &may);
     if (st < 0 || may)
         return st;
     return failure_set(failure, ST_EXISTS,
                        "the last backup there, %s with %" PRIu64 " key%s, is of another cluster. "
                        "If that one is lost, bring its keys here: `torc backup restore`; backups "
                        "then go on. To make them without its keys, say once: `torc backup create "
-                       "DIRECTORY --new-cluster`.",
-                       last.name, last.rows, last.rows == 1 ? "" : "s");
+                       "DIRECTORY --new-cluster`. If that cluster was only a rehearsal, restore "
+                       "nothing: the same command takes the store back.",
+                       name, rows, rows == 1 ? "" : "s");
 }
 
-int backup_origin_follow(struct store *s, const struct backup_origin *o, bool for_good,
-                         struct failure *failure, bool *ret_new)
+int backup_origin_follow(struct store *s, const struct backup_origin *o, struct failure *failure,
+                         bool *ret_new)
 {
-    char mark[MARK_BYTES];
-    struct latest last;
-    bool may = true;
+    char name[BACKUP_NAME_BYTES], mark[MARK_BYTES];
+    uint64_t rows;
+    bool may;
     *ret_new = false;
-    int st = for_good ? forget_originals(s, NULL, failure) : 0;
-    if (st == 0)
-        st = look(s, o, failure, &last, &may);
+    int st = look(s, o, failure, name, &rows, &may);
     if (st < 0 || may)
         return st;
-    mark_name(last.cluster, ORIGINAL, mark);
-    st = for_good ? 0 : store_touch(s, mark, failure);
-    mark_name(o->ids.data, "", mark);
-    if (st == 0)
-        st = store_put(s, mark, slice_str(last.name), failure);
+    mark_name(o->ids.data, mark);
+    st = store_put(s, mark, slice_str(name), failure);
     *ret_new = st == 0;
     return st == 0 ? store_sync(s, failure) : st;
-}
-
-void backup_origin_reclaim(struct store *s, const struct backup_origin *o)
-{
-    struct failure ignored; /* the next backup tries again */
-    forget_originals(s, o, &ignored);
 }
 
 void backup_origin_followed(struct store *s, const struct backup_origin *spared)

@@ -3,12 +3,10 @@
  * use --new-cluster. Clusters and standalone nodes have ids. A standalone node keeps its backups
  * when it becomes a cluster member.
  *
- *   follows/ID            that cluster may make the next backup; holds the name of the latest one
- *   follows/ID-original   another cluster was restored from that one's store; it may take it back
+ *   follows/ID    that cluster may make the next backup; holds the name of the latest one
  *
  * The right ends with the next backup or point in time of any cluster. So a cluster that was
- * restored as a rehearsal loses it when the original backs up again, even if it has stored
- * backups meanwhile. Only --new-cluster excludes the original. */
+ * restored as a rehearsal loses it when the original backs up again. */
 #pragma once
 
 #include "backup/backup_manifest.h"
@@ -30,12 +28,9 @@ void backup_origin_name(const struct backup_origin *o, char ret_id[BACKUP_ID_CHA
 
 /* Returns ST_EXISTS if the latest backup is from another cluster and `o` has no follows/ mark. */
 int backup_origin_check(struct store *s, const struct backup_origin *o, struct failure *failure);
-/* Allows `o` to make backups in the store. for_good: no original may take it back.
- * *ret_new: it was not allowed before. */
-int backup_origin_follow(struct store *s, const struct backup_origin *o, bool for_good,
-                         struct failure *failure, bool *ret_new);
-/* Call it after a complete backup of `o`. If that is an original, no other cluster remains one. */
-void backup_origin_reclaim(struct store *s, const struct backup_origin *o);
+/* Allows `o` to make backups in the store. *ret_new: it was not allowed before. */
+int backup_origin_follow(struct store *s, const struct backup_origin *o, struct failure *failure,
+                         bool *ret_new);
 /* Removes the marks after a backup or a point in time. `spared` keeps its own, since a partial
  * backup does not make the store its cluster's; it may be NULL. */
 void backup_origin_followed(struct store *s, const struct backup_origin *spared);
