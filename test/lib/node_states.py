@@ -264,6 +264,7 @@ class NoMajority(Member):
         self.cluster.kill(1)
         self.cluster.kill(2)
         self.cluster.call(0, "CONFIG", "SET", "cluster-timeout", NO_WAITS[1])
+        self.cluster.call(0, "CONFIG", "SET", "close-stranded-clients", "no")  # each request of a pipeline must get its reply
 
     def holds(self):
         return [member[b"reach"] for member in self.members().values()].count(b"dead") == 2 and self.cluster.status(0)[b"health"] == b"down"

@@ -135,8 +135,10 @@ static void error_replied(struct call *c, struct slice text)
         return; /* it is counted if it reaches a client */
     metrics_add(&c->node->metrics[c->shard->id].error_replies, 1);
     errors_count(&c->front->errors, text);
-    if (c->session != NULL) /* else the session's shard does it (relay/shards.c) */
-        limit_errors_note(c->session, text, c->command, c->argv, c->argc);
+    if (c->session == NULL) /* the session's shard does the rest (relay/shards.c) */
+        return;
+    limit_errors_note(c->session, text, c->command, c->argv, c->argc);
+    stranded_note_error(c->session, c->command, text);
 }
 
 static void key_written(struct call *c, const struct key *key)

@@ -10,6 +10,7 @@
 #include "command/stats/errors.h"
 #include "command/stats/rates.h"
 #include "command/stats/timing.h"
+#include "command/stranded.h"
 #include "node/config.h"
 #include "ring/slot.h"
 
@@ -118,6 +119,7 @@ struct front {
     unsigned watches_gone; /* atomic: watches to be swept */
     struct waits *waits;   /* waits for this shard's keys (waits.c); NULL until first used */
     struct front_blocking blocking;
+    struct stranded stranded;
     unsigned changes_pollers;    /* blocked readers of several partitions (admin/changes.c) */
     uint64_t changes_poll_us;    /* when the next CHANGES reader may poll */
     struct command_stats *stats; /* by command id */

@@ -356,7 +356,7 @@ bool session_tick(struct session *s)
         return false;
     }
     session_budget_tick(s, now_us);
-    if (!slow_client_tick(s, now_us))
+    if (!slow_client_tick(s, now_us) || !stranded_tick(s))
         return false;
     if (s->block != NULL) {
         blocking_tick(s);

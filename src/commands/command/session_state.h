@@ -121,8 +121,9 @@ struct session {
     bool dead;     /* session_free() was called; destroyed once the pending hold is granted */
     bool killed;   /* the host was asked to close the connection */
     bool ended;    /* no more input comes */
-    bool abandoned, abandoned_logged; /* abandoned.h: its commands are refused */
-    unsigned stalls_seen;             /* front->stalls at the last abandoned_look() */
+    bool abandoned,
+        abandoned_logged; /* abandoned.h: its commands are refused; the first is atomic */
+    unsigned stalls_seen; /* front->stalls at the last abandoned_look() */
     bool protocol_error;
     bool write_slowed; /* the current command has had its back-pressure delay */
 
@@ -158,7 +159,8 @@ struct session {
     struct shown_places shown; /* like `token`, for quorum keyspaces */
     const struct command *last_command;
     uint64_t created_us, active_us;
-    uint64_t soft_since_us;              /* when the output went above the soft limit; 0: below */
+    uint64_t refused_us;    /* when it last got an error that strands it (stranded.h); 0: never */
+    uint64_t soft_since_us; /* when the output went above the soft limit; 0: below */
     char *name, *lib_name, *lib_version; /* NULL: none */
     struct pubsub_client *pubsub;        /* pubsub.h; NULL: it never subscribed */
     bool subscribed;                     /* has at least one subscription */

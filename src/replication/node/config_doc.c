@@ -136,7 +136,8 @@ static const struct topic {
      NULL},
     {"Clients",
      "redis-version advertise-endpoint sentinel-names sentinel-login max-clients timeout "
-     "tcp-keepalive tcp-backlog unixsocket unixsocketperm notify-keyspace-events dbs",
+     "close-stranded-clients tcp-keepalive tcp-backlog unixsocket "
+     "unixsocketperm notify-keyspace-events dbs",
      NULL},
     {"New clusters", "partitions replicas mode read-quorum write-quorum election-timeout", NULL},
     {"Cluster members",

@@ -188,6 +188,9 @@
       "most one for each 64kb of the machine's memory")                                            \
     X(SECONDS, timeout, "timeout", NULL, "0", 0, INT32_MAX, NULL, LIVE,                            \
       "close a client that is idle for this long; 0: never")                                       \
+    X(BOOL, close_stranded_clients, "close-stranded-clients", NULL, "yes", 0, 0, NULL, LIVE,       \
+      "whether a node that is cut off, or whose disk hangs, closes the connections that it "       \
+      "can't serve; only in clusters of three or more")                                            \
     X(SECONDS, tcp_keepalive, "tcp-keepalive", NULL, "300", 0, 32767, NULL, LIVE,                  \
       "probe silent connections after this long; 0: never")                                        \
     X(INT, tcp_backlog, "tcp-backlog", NULL, "511", 1, 65535, NULL, START,                         \

@@ -41,6 +41,7 @@
     X(lane_transaction_requests, "requests that were carried out in those")               \
     X(output_limit_disconnections, "clients closed for their output buffer")              \
     X(output_memory_disconnections, "clients closed as replies took too much memory")     \
+    X(stranded_disconnections, "clients closed as the node was cut off or its disk hung") \
     X(client_output_bytes, "memory of replies that clients have not taken")               \
     X(query_limit_disconnections, "clients closed for their query buffer")                \
     X(protocol_errors, "clients closed for a protocol error")                             \

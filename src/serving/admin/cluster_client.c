@@ -34,6 +34,11 @@ static bool is_ioredis(const struct session *s)
     return begins(s->name, "ioredis-cluster(refresher)");
 }
 
+bool cluster_client_adds_up(const struct session *s)
+{
+    return is_node_redis(s) || is_redis_py(s) || is_ioredis(s);
+}
+
 /* Clients of different hosts are spread over the nodes. */
 static uint64_t weight_of(const struct session *s, uint64_t node, bool last)
 {
@@ -49,7 +54,7 @@ uint64_t cluster_client_master(const struct call *c, const struct cluster_view *
     bool elsewhere = is_node_redis(s);
     struct cluster_facts facts = cluster_look_facts(c);
     uint64_t best = 0, best_weight = 0;
-    if (!elsewhere && !is_redis_py(s) && !is_ioredis(s))
+    if (!cluster_client_adds_up(s))
         return 0;
     for (unsigned i = 0; i < count; i++) {
         const struct cluster_peer *peer = cluster_view_peer(view, candidates[i]);

@@ -19,6 +19,9 @@
 
 struct session;
 
+/* Whether the client is one of the libraries that get one master. */
+bool cluster_client_adds_up(const struct session *s);
+
 /* Returns the node to show this client as the master of all slots, or 0 to show the real leaders.
  * The client gets the same one of `candidates` each time, as long as that node can serve. */
 uint64_t cluster_client_master(const struct call *c, const struct cluster_view *view,

@@ -13,6 +13,7 @@
 #include "base/number.h"
 #include "call/handlers.h"
 #include "cluster/status/cluster_isolated.h"
+#include "cluster/status/cluster_serving.h"
 #include "command/admin.h"
 #include "command/cluster_call.h"
 #include "command/pending.h"
@@ -39,11 +40,24 @@ static int compare_u64(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
+/* A node that is cut off knows no leaders. It names an owner on the other side, where the majority
+ * may be. */
+static uint64_t server_of(const struct call *c, const struct cluster_view *view, unsigned partition)
+{
+    const struct ring_row *row = cluster_view_row(view, partition);
+    if (c->front->stranded.cut_off && row != NULL && !cluster_look_served(c, partition, row)) {
+        struct cluster_facts facts = cluster_look_facts(c);
+        for (unsigned i = 0; i < row->owners.count; i++)
+            if (!cluster_reaches(&facts, c->shard->env, row->owners.list[i].node))
+                return row->owners.list[i].node;
+    }
+    return cluster_look_server(c, view, partition);
+}
+
 static struct served served_of(const struct call *c, const struct cluster_view *view,
                                unsigned partition)
 {
-    struct served s = {.by = cluster_look_server(c, view, partition),
-                       .partition = (uint16_t)partition};
+    struct served s = {.by = server_of(c, view, partition), .partition = (uint16_t)partition};
     const struct ring_row *row = cluster_view_row(view, partition);
     for (unsigned i = 0; row != NULL && i < row->owners.count; i++) {
         if (row->owners.list[i].node != s.by)
@@ -347,6 +361,13 @@ void cmd_cluster_slots(struct call *c)
     const struct cluster_view *view = cluster_look(c);
     if (view == NULL)
         return;
+    /* Any one master would be a guess. After an error these libraries ask the next node; redis-py 4
+     * looks for the code in the text behind it. */
+    if (c->front->stranded.cut_off && cluster_client_adds_up(c->session)) {
+        reply_error(c,
+                    "CLUSTERDOWN this node is cut off; CLUSTERDOWN sends clients to other nodes");
+        return;
+    }
     unsigned partitions, ranges = 0;
     MEM_AUTO struct served *all = serve_all(c, view, &partitions);
     if (reply_one_master(c, view, all, partitions))

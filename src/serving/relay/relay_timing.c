@@ -67,4 +67,5 @@ void relay_failed(struct relay *y, const struct gather_command *command, struct 
     if (!words_of(y, answer, &words))
         words.argc = 0;
     limit_errors_note(y->gather.session, error, command->command, words.argv, words.argc);
+    stranded_note_error(y->gather.session, command->command, error);
 }

@@ -94,7 +94,9 @@ static void on_done(void *owner)
     unsigned count = route_count(x->route);
     int failed = route_layer_failed(x->route), st = 0;
     if (failed >= 0 && !PLANTED(keys_failed_partition_empty)) {
+        struct reply_mark mark = reply_mark(s->call->reply);
         route_item_error(x->route, (unsigned)failed, s->call->reply);
+        stranded_note_error(s->call->session, s->call->command, errors_said(s->call->reply, mark));
         s->call->errors++;
         scatter_replied(s);
         return;

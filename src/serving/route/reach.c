@@ -117,6 +117,7 @@ static void on_sweep(struct env_timer *timer)
         if (f->shard->id == 0)
             sentinel_announce(f, &r->sentinel);
     }
+    stranded_look(f);
     txn_hints_trim(r->hints, shares_limit(f->node, SHARE_TXN_HINTS), now_us);
     long_replies_trim(r->long_replies, now_us);
     env->ops->timer(env, &r->sweep_timer, timing_next_us(now_us, REACH_TXN_SWEEP_US));

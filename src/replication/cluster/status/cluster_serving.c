@@ -45,14 +45,23 @@ static bool is_usable(const struct cluster_facts *f, struct env *links, unsigned
     return reached >= fewest || 2 * reached > row->owners.count;
 }
 
+static unsigned members_reached(const struct cluster_facts *f, struct env *links,
+                                unsigned *ret_members)
+{
+    unsigned reached = 0;
+    const struct ring_member *members =
+        ring_map_members(cluster_state_map(f->view->state), ret_members);
+    for (unsigned i = 0; i < *ret_members; i++)
+        reached += cluster_reaches(f, links, members[i].id);
+    return reached;
+}
+
 static bool partitions_served(const struct cluster_facts *f, struct env *links, char *why,
                               size_t why_bytes)
 {
     const struct ring_map *map = cluster_state_map(f->view->state);
-    unsigned count, reached = 0, all = 0, usable = 0, partitions = ring_map_partitions(map);
-    const struct ring_member *members = ring_map_members(map, &count);
-    for (unsigned i = 0; i < count; i++)
-        reached += cluster_reaches(f, links, members[i].id);
+    unsigned count, all = 0, usable = 0, partitions = ring_map_partitions(map);
+    unsigned reached = members_reached(f, links, &count);
     for (unsigned used = cluster_state_layers(f->view->state); used != 0; used &= used - 1) {
         unsigned layer = (unsigned)__builtin_ctz(used);
         unsigned fewest = fewest_needed(f->view->state, layer);
@@ -63,6 +72,13 @@ static bool partitions_served(const struct cluster_facts *f, struct env *links, 
     snprintf(why, why_bytes, "this node reaches %u of %u members, and can use %u of %u partitions",
              reached, count, usable, all);
     return usable == all || (usable > 0 && 2 * reached >= count);
+}
+
+bool cluster_lacks_members(const struct cluster_facts *f, struct env *links)
+{
+    char why[CLUSTER_REASON_BYTES];
+    unsigned count, reached = members_reached(f, links, &count);
+    return 2 * reached <= count && !partitions_served(f, links, why, sizeof(why));
 }
 
 /* Returns why this node refuses commands that another node would accept, or NULL. */

@@ -18,6 +18,9 @@ bool cluster_reaches(const struct cluster_facts *f, struct env *links, uint64_t 
  * has the reason, without a final period. With `links` NULL, all links count as up. Any thread. */
 bool cluster_serving(const struct cluster_facts *f, struct env *links, char *why, size_t why_bytes);
 
+/* Whether this member does not serve, and reaches no majority of the members. Any thread. */
+bool cluster_lacks_members(const struct cluster_facts *f, struct env *links);
+
 /* Whether this member has the hostname and port of another one that it does not reach, or can't
  * rule that out yet. That happens when a pod has lost its volume: the cluster then lacks a replica,
  * although all pods run. `why` and `links` are as above. Any thread. */
