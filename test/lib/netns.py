@@ -98,6 +98,11 @@ class Net:
         self.cut_one_way(a, b)
         self.cut_one_way(b, a)
 
+    def silence(self, i):
+        """Node i sends nothing to anybody any more, not even a reset, and receives nothing. heal() does not undo it."""
+        for hook in ("input", "output"):
+            self._nft(i, "add", "chain", "inet", "cut", "no_" + hook, "{ type filter hook %s priority 0 ; policy drop ; }" % hook)
+
     def split(self, some, others):
         for a in some:
             for b in others:
