@@ -45,6 +45,11 @@ void abandoned_suspect(struct session *s)
     s->stalls_seen = s->front->stalls - 1;
 }
 
+void abandoned_mark(struct session *s)
+{
+    __atomic_store_n(&s->abandoned, true, __ATOMIC_RELAXED);
+}
+
 void abandoned_look(struct session *s)
 {
     struct front *f = s->front;
@@ -53,8 +58,9 @@ void abandoned_look(struct session *s)
         return;
     s->stalls_seen = f->stalls;
     uint64_t left_us = s->ops->left_us != NULL ? s->ops->left_us(s->host) : 0;
-    s->abandoned |= left_us >= timing_command_us(f->node) &&
-                    (cluster_view_clustered(f->shard->view) || was_paused(f, left_us));
+    if (left_us >= timing_command_us(f->node) &&
+        (cluster_view_clustered(f->shard->view) || was_paused(f, left_us)))
+        abandoned_mark(s);
 }
 
 const char *abandoned_refusal(struct session *s)

@@ -33,5 +33,7 @@ void abandoned_turn_end(struct front *f);
 void abandoned_suspect(struct session *s);
 /* Updates s->abandoned. Call before the session executes commands. */
 void abandoned_look(struct session *s);
+/* For a connection that the node has shut down. Any thread, while the session is not freed. */
+void abandoned_mark(struct session *s);
 /* The error for a command of an abandoned session. Logs the first one. */
 const char *abandoned_refusal(struct session *s);

@@ -165,7 +165,7 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
         reject(s, c, "NOAUTH Authentication required.");
         return VERDICT_DONE;
     }
-    if (s->abandoned) {
+    if (__atomic_load_n(&s->abandoned, __ATOMIC_RELAXED)) {
         reject(s, c, "%s", abandoned_refusal(s));
         return VERDICT_DONE;
     }

@@ -530,8 +530,9 @@ static bool execute(struct session *s, struct request *q, bool loading)
     uint64_t output_start = s->reply.written;
     const struct command *cmd = q->command;
     if (q->screened || !command_arity_ok(cmd, c.argc) || cmd->screened || !s->unrestricted ||
-        s->multi != NULL || s->subscribed || s->abandoned || s->front->pause_until_us != 0 ||
-        loading || monitor_is_on(s->front) || s->front->trust == CLUSTER_STARTING) {
+        s->multi != NULL || s->subscribed || __atomic_load_n(&s->abandoned, __ATOMIC_RELAXED) ||
+        s->front->pause_until_us != 0 || loading || monitor_is_on(s->front) ||
+        s->front->trust == CLUSTER_STARTING) {
         if (!may_run(s, &c, output_start, admit_command(s, q, &c), &over)) {
             if (over)
                 blocking_free(s);

@@ -3,7 +3,8 @@
  *
  * While a shard's thread is blocked, the watchdog answers new clients in its place
  * (run/shard/stand_in.h). It accepts from that thread's listening sockets. The other shards also
- * pass it their new clients, because most commands need all shards.
+ * pass it their new clients, because most commands need all shards. Once the disk counts as hung,
+ * the watchdog also severs a blocked thread's own clients (run/shard/sever.h).
  *
  * The watchdog needs almost no CPU time. So when it wakes late, the host has stalled the whole
  * process, however busy the shards are (cluster/driver/cluster_slow.h). */
@@ -22,9 +23,11 @@
 #include "base/status.h"
 #include "command/abandoned.h"
 #include "command/access/auth.h"
+#include "command/stranded.h"
 #include "host/disk_watch.h"
 #include "net/os.h"
 #include "net/thread.h"
+#include "run/cluster/server_cluster.h"
 #include "run/server_private.h"
 #include "run/shard/stand_in.h"
 
@@ -40,8 +43,9 @@ struct server_watch {
     struct stand_in *stand_in;
     pthread_t thread;
     atomic_bool stop;
-    int given[2];       /* a pipe with the descriptors of clients, from shards' threads */
-    uint64_t looked_ms; /* monotonic time of the last any_still() */
+    int given[2];        /* a pipe with the descriptors of clients, from shards' threads */
+    uint64_t looked_ms;  /* monotonic time of the last any_still() */
+    uint64_t closing_us; /* since when stranded clients are closed; 0: they are not */
     struct {
         uint64_t turns;
         unsigned still_ms;
@@ -194,6 +198,38 @@ static void accept_some(struct server_watch *w)
     }
 }
 
+static bool may_close(const struct server *server)
+{
+    struct cluster_view *view = server_cluster_view(server);
+    bool may = stranded_may_close(server->shared.node, view);
+    cluster_view_unref(view);
+    return may;
+}
+
+/* Shards that still run close their own clients. */
+static void close_stranded(struct server_watch *w, bool hung)
+{
+    const struct shard_thread_shared *shared = &w->server->shared;
+    if (!hung || !may_close(w->server)) {
+        w->closing_us = 0;
+        return;
+    }
+    if (w->closing_us == 0)
+        w->closing_us = os_mono_us();
+    stand_in_close_refused(w->stand_in, w->closing_us, os_mono_us());
+    for (unsigned s = 0; s < shared->count; s++) {
+        struct sever_set *sockets = &shared->threads[s]->sockets;
+        if (w->shards[s].still_ms < STILL_MS)
+            continue;
+        unsigned count = sever_all(sockets);
+        if (count > 0)
+            log_event(LOG_NOTICE, "closing_clients", "reason=disk-hung shard=%u clients=%u", s,
+                      count);
+        for (int i = 0, fd; i < ACCEPTS_A_TURN && (fd = sever_accept(sockets)) >= 0; i++)
+            stand_in_take_etcd(w->stand_in, fd);
+    }
+}
+
 /* Whether any shard has finished no turn for STILL_MS. Time in which the watchdog itself was paused
  * does not count. */
 static bool any_still(struct server_watch *w, uint64_t now_ms)
@@ -241,6 +277,7 @@ static void *body(void *argument)
         take_given(w, atomic_load(stands_in));
         if (atomic_load(stands_in))
             accept_some(w);
+        close_stranded(w, hung);
         uint64_t asleep_us = os_mono_us();
         stand_in_turn(w->stand_in, waits_ms, hung, DISK_WATCH_LOOK_MS);
         note_stall(w->server->shared.node, os_mono_us() - asleep_us);

@@ -65,13 +65,16 @@ static void take_version(struct grpc_call *call, struct slice message)
     grpc_call_finish(call, GRPC_OK, "");
 }
 
-/* As in etcd, a node is healthy if a linearizable read succeeds. */
+/* As in etcd, a node is healthy if a linearizable read succeeds. Its disk must answer, too. */
 static void take_health(struct grpc_call *call, struct slice message)
 {
     const struct slice argv[] = {slice_str("ETCD"), slice_str("READ"), slice_str(ETCD_STORE_KEY),
                                  slice_str(etcd_call_name(ETCD_CALL_RANGE)),
                                  slice_str("\x0a\x01h\x48\x01") /* key "h", count_only */};
-    pool_ask(&call->client->pools[POOL_READS], &call->asker, NULL, argv, ARRAY_SIZE(argv));
+    if (node_disk_hung(call->port->front->node))
+        grpc_call_finish(call, GRPC_UNAVAILABLE, "the disk of this node does not answer");
+    else
+        pool_ask(&call->client->pools[POOL_READS], &call->asker, NULL, argv, ARRAY_SIZE(argv));
 }
 
 static void take_alive(struct grpc_call *call, struct slice message)

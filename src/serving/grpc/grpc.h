@@ -67,6 +67,9 @@ struct grpc_client_options {
     const char *peer, *local; /* "127.0.0.1:50312"; copied */
     bool peer_local, tls;
     const char *certificate; /* the certificate's common name, used to log in; NULL: none */
+    /* Atomic. Another thread sets it when it shuts the connection down. No further command of the
+     * client then begins. May be NULL. */
+    const bool *severed;
 };
 
 struct grpc_client *grpc_client_create(struct grpc_port *port,

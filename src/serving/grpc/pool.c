@@ -334,9 +334,15 @@ static void pool_settle(struct pool *pool)
     }
 }
 
+static bool is_severed(const struct pool *pool)
+{
+    return pool->options.severed != NULL &&
+           __atomic_load_n(pool->options.severed, __ATOMIC_ACQUIRE);
+}
+
 static void pool_run(struct pool *pool)
 {
-    for (unsigned i = 0; i < pool->options.sessions_max; i++) {
+    for (unsigned i = 0; i < pool->options.sessions_max && !is_severed(pool); i++) {
         if (pool->sessions[i] == NULL && has_work(pool))
             pool->sessions[i] = session_open(pool);
         struct pool_session *ps = pool->sessions[i];

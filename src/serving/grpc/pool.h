@@ -27,6 +27,7 @@ struct pool_options {
     bool logs_in; /* its commands are AUTH, and need no keyspace */
     const char *peer, *local;
     bool peer_local;
+    const bool *severed; /* see struct grpc_client_options */
 };
 
 struct pool {

@@ -131,6 +131,7 @@ struct grpc_client *grpc_client_create(struct grpc_port *port,
         pool.peer = client->peer;
         pool.local = client->local;
         pool.peer_local = client->peer_local;
+        pool.severed = options->severed;
         pool_init(&client->pools[i], &port->pools, &pool);
     }
     list_push_back(&port->clients, &client->link);
@@ -146,6 +147,8 @@ void grpc_client_free(struct grpc_client *client)
         return;
     CHECK(list_empty(&client->calls));
     client->closed = client->lingers = true;
+    for (unsigned i = 0; i < POOL_COUNT; i++) /* its waiters for locks have to clean up */
+        client->pools[i].options.severed = NULL;
     if (!list_empty(&client->waiters))
         return; /* each_second() tries again */
     CHECK(client->bytes == 0);

@@ -219,7 +219,7 @@ static const char *late_refusal(const struct relay_txns *t, struct session *s)
 {
     struct front *f = s->front;
     abandoned_look(s);
-    if (s->abandoned)
+    if (__atomic_load_n(&s->abandoned, __ATOMIC_RELAXED))
         return abandoned_refusal(s);
     if (may_write(t) && !f->reach->view->clock_ok)
         return RELAY_CLOCKSKEW_TEXT;

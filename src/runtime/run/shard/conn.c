@@ -41,6 +41,7 @@
 
 struct conn {
     struct loop_socket socket;
+    struct sever_socket sever;
     struct shard_thread *thread;
     struct session *session;
     struct list_node link, run_link, output_link, push_link, held_link;
@@ -129,6 +130,8 @@ static void conn_close(struct conn *c)
     list_remove(&c->push_link);
     list_remove(&c->held_link);
     count_output(c, 0);
+    if (sever_remove(&c->thread->sockets, &c->sever))
+        metrics_add(&c->thread->metrics->stranded_disconnections, 1);
     loop_socket_close(c->thread->loop, &c->socket);
 }
 
@@ -314,7 +317,7 @@ static void on_hung_up(struct loop_socket *socket)
 
 static void conn_run(struct conn *c)
 {
-    if (c->killed) {
+    if (c->killed || sever_happened(&c->sever)) {
         conn_close(c);
         return;
     }
@@ -744,6 +747,7 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
         free(c);
         return;
     }
+    sever_add(&t->sockets, &c->sever, fd, c->session);
     t->conns.count++;
     share_output(t);
     metrics_add(&t->metrics->plain_connections, c->socket.layer == NULL);

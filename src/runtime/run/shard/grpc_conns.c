@@ -32,6 +32,7 @@
 
 struct grpc_conn {
     struct loop_socket socket;
+    struct sever_socket sever;
     struct grpc_conns *all;
     /* The first bytes choose one of these. Until then, a TLS handshake may be running. */
     struct http1 *http1;
@@ -74,8 +75,12 @@ static void want_flush(void *owner)
 
 static void conn_close(struct grpc_conn *c)
 {
-    if (!c->socket.closing)
-        loop_socket_close(c->all->thread->loop, &c->socket);
+    struct shard_thread *t = c->all->thread;
+    if (c->socket.closing)
+        return;
+    if (sever_remove(&t->sockets, &c->sever))
+        metrics_add(&t->metrics->stranded_disconnections, 1);
+    loop_socket_close(t->loop, &c->socket);
 }
 
 static void conn_drain(struct grpc_conn *c)
@@ -147,7 +152,8 @@ static bool choose_protocol(struct grpc_conn *c, struct slice bytes)
                                                 .local = c->ends.local,
                                                 .peer_local = c->ends.is_local,
                                                 .tls = c->socket.layer != NULL,
-                                                .certificate = named ? name : NULL};
+                                                .certificate = named ? name : NULL,
+                                                .severed = &c->sever.severed};
     if (matches)
         c->http2 = http2_create(c->all->port, &options, want_flush, c);
     else
@@ -160,7 +166,7 @@ static void on_received(struct loop_socket *socket, ssize_t result)
 {
     struct grpc_conn *c = conn_of(socket);
     struct shard_metrics *metrics = c->all->thread->metrics;
-    if (result <= 0) {
+    if (result <= 0 || sever_happened(&c->sever)) {
         conn_close(c);
         return;
     }
@@ -274,6 +280,7 @@ static void on_accepted(struct loop_listener *listener, int fd)
         free(c);
         return;
     }
+    sever_add(&t->sockets, &c->sever, fd, NULL);
     c->all = all;
     c->wait.fire = on_waited;
     c->ends = ends;
@@ -291,6 +298,7 @@ static void on_accepted(struct loop_listener *listener, int fd)
 
 static void stop_listening(struct grpc_conns *all)
 {
+    sever_set_listeners(&all->thread->sockets, NULL, 0);
     while (all->listening > 0)
         loop_unlisten(all->thread->loop, &all->listeners[--all->listening]);
     listener_close(&all->sockets);
@@ -448,6 +456,7 @@ void grpc_conns_start(struct grpc_conns *all)
             log_event(LOG_WARNING, "accept_failed", "error=%s", status_text(st));
         all->listening += st == 0;
     }
+    sever_set_listeners(&t->sockets, all->sockets.fds, all->sockets.count);
     log_event(LOG_NOTICE, "etcd", "port=%u", all->sockets.port);
 }
 

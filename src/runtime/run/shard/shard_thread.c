@@ -399,6 +399,7 @@ int shard_thread_create(struct shard_thread_shared *shared, unsigned id,
     executor_owner_init(&t->owner, shared->executor, owner_wake);
     conn_tls_init(&t->tls, loop, shared->executor, t->metrics, tls_wake);
     conn_set_init(&t->conns);
+    sever_set_init(&t->sockets);
     latch_init(&t->latch, shared->core_each ? LATCH_SPIN_US : 0);
     pthread_mutex_init(&t->hold_lock, NULL);
     pthread_cond_init(&t->hold_ended, NULL);
@@ -434,17 +435,17 @@ static void on_accepted(struct loop_listener *listener, int fd)
 struct passed_client {
     struct env_task task;
     struct shard_thread *thread;
-    int fd;
+    struct sever_socket socket;
 };
 
 static void take_passed(struct env_task *task, struct shard *on)
 {
     struct passed_client *p = container_of(task, struct passed_client, task);
     atomic_fetch_sub(&p->thread->clients_passed, 1);
-    if (p->thread->conns.draining)
-        close(p->fd);
+    if (sever_remove(&p->thread->sockets, &p->socket) || p->thread->conns.draining)
+        close(p->socket.fd);
     else
-        conn_accept(p->thread, p->fd, NULL);
+        conn_accept(p->thread, p->socket.fd, NULL);
     free(p);
 }
 
@@ -462,7 +463,8 @@ static void on_accepted_unix(struct loop_listener *listener, int fd)
         return;
     }
     struct passed_client *p = mem_alloc(sizeof(*p));
-    *p = (struct passed_client){.task.run = take_passed, .thread = to, .fd = fd};
+    *p = (struct passed_client){.task.run = take_passed, .thread = to};
+    sever_add(&to->sockets, &p->socket, fd, NULL);
     atomic_fetch_add(&to->clients_passed, 1);
     shard_thread_post(to, &p->task);
 }
@@ -588,6 +590,7 @@ void shard_thread_free(struct shard_thread *t)
     shard_thread_close(t);
     loop_free(t->loop);
     latch_done(&t->latch);
+    sever_set_done(&t->sockets);
     pthread_mutex_destroy(&t->hold_lock);
     pthread_cond_destroy(&t->hold_ended);
     free(t);

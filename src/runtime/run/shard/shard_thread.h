@@ -25,6 +25,7 @@
 #include "run/shard/conn.h"
 #include "run/shard/conn_tls.h"
 #include "run/shard/grpc_conns.h"
+#include "run/shard/sever.h"
 #include "run/shard/shard_groups.h"
 #include "run/shard/shard_memory.h"
 #include "run/shard/sync_gather.h"
@@ -83,6 +84,7 @@ struct shard_thread {
     struct shard_memory memory;
     struct conn_set conns;
     struct conn_tls tls;
+    struct sever_set sockets;
     struct grpc_conns *grpc;                           /* NULL: it does not serve the etcd port */
     struct loop_listener listeners[LISTENERS_MAX + 1]; /* those of TCP, then the Unix socket */
     unsigned listener_count, tcp_listener_count, id;

@@ -10,6 +10,8 @@
 
 #include "base/logger.h"
 #include "base/mem.h"
+#include "command/stranded.h"
+#include "net/os.h"
 #include "run/shard/conn_tls.h"
 #include "tls/tls.h"
 #include "wire/reply.h"
@@ -21,7 +23,9 @@
 
 struct client {
     int fd;
-    bool authenticated, waits, closing, is_unix;
+    bool authenticated, waits, closing, is_unix, of_etcd_port;
+    bool refused; /* a command that only other nodes can serve */
+    uint64_t connected_us;
     bool strayed; /* has state (SELECT, READONLY) that can't be passed back to a shard */
     bool heard;   /* the first byte has arrived, so `secure` is valid */
     bool secure;  /* uses TLS, so its input is not read here */
@@ -70,12 +74,27 @@ void stand_in_take(struct stand_in *s, int fd, bool is_unix)
     struct client *c = mem_zalloc(sizeof(*c));
     c->fd = fd;
     c->is_unix = is_unix;
+    c->connected_us = os_mono_us();
     c->id = IDS_FROM + s->next_id++;
     c->authenticated = !s->handlers.needs_password(s->ctx);
     limits.unauthenticated = !c->authenticated;
     resp_init(&c->in, &limits);
     reply_init(&c->out);
     s->clients[s->count++] = c;
+}
+
+void stand_in_take_etcd(struct stand_in *s, int fd)
+{
+    stand_in_take(s, fd, false);
+    s->clients[s->count - 1]->of_etcd_port = true;
+}
+
+void stand_in_close_refused(struct stand_in *s, uint64_t since_us, uint64_t now_us)
+{
+    for (unsigned i = 0; i < s->count; i++) {
+        struct client *c = s->clients[i];
+        c->closing |= c->refused && now_us >= stranded_due_us(since_us, c->connected_us);
+    }
 }
 
 /* --- commands --- */
@@ -109,6 +128,7 @@ static bool let_in(const struct stand_in *s, struct client *c, struct slice user
 {
     if (!s->handlers.knows_users(s->ctx)) {
         disk_error(s, c);
+        c->refused = true;
         return false;
     }
     if (!slice_is_word(user, "default") || !s->handlers.matches(s->ctx, password)) {
@@ -217,10 +237,13 @@ static bool answer(const struct stand_in *s, struct client *c, const struct slic
         info(s, c);
     } else if (s->certain && is_greeting(c, args, argc)) {
         reply_write_status(&c->out, "OK");
-    } else if (s->certain || slice_is_word(args[0], "STATUS") ||
+    } else if (slice_is_word(args[0], "STATUS") ||
                (slice_is_word(args[0], "CLUSTER") && argc == 2 &&
                 slice_is_word(args[1], "STATUS"))) {
         disk_error(s, c);
+    } else if (s->certain) {
+        disk_error(s, c);
+        c->refused = true;
     } else {
         return false;
     }
@@ -264,6 +287,24 @@ static void refuse(int fd, const char *text)
 {
     if (send(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT) < 0)
         log_event(LOG_DEBUG, "client_not_told", "error=%s", strerror(errno));
+}
+
+/* Answers the first bytes of a client of the etcd port. Returns false if it must be closed. */
+static bool hear_etcd(struct client *c)
+{
+    static const char body[] =
+        "{\"health\":\"false\",\"reason\":\"the disk of this node does not answer\"}\n";
+    char first[2] = "", text[TEXT_BYTES_MAX];
+    if (recv(c->fd, first, sizeof(first), MSG_DONTWAIT) <= 0 || first[0] == TLS_FIRST_BYTE ||
+        memcmp(first, "PR", sizeof(first)) == 0) /* HTTP/2 begins with PRI */
+        return false;
+    snprintf(text, sizeof(text),
+             "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\n"
+             "Content-Length: %zu\r\nConnection: close\r\n\r\n%s",
+             strlen(body), body);
+    refuse(c->fd, text);
+    c->heard = c->closing = true;
+    return true;
 }
 
 /* Peeks at the first byte to detect TLS clients, which are left for a shard's thread. Returns false
@@ -333,7 +374,9 @@ void stand_in_turn(struct stand_in *s, unsigned waits_ms, bool certain, int time
     for (unsigned i = s->count; i-- > 0;) {
         struct client *c = s->clients[i];
         bool there = (fds[i].revents & (POLLERR | POLLHUP)) == 0 && !(c->secure && certain);
-        if (there && (fds[i].revents & POLLIN) && !c->waits)
+        if (there && (fds[i].revents & POLLIN) && c->of_etcd_port && !c->heard)
+            there = hear_etcd(c);
+        else if (there && (fds[i].revents & POLLIN) && !c->waits)
             there = hear(s, c) && (c->secure || receive(c));
         if (there)
             run(s, c);
@@ -364,7 +407,7 @@ void stand_in_end(struct stand_in *s)
     for (; s->count > 0; client_remove(s, s->count - 1)) {
         struct client *c = s->clients[s->count - 1];
         BUFFER_AUTO struct buffer input = {0};
-        if (c->closing || c->strayed || !flush(c) || reply_pending(&c->out) > 0)
+        if (c->closing || c->strayed || c->of_etcd_port || !flush(c) || reply_pending(&c->out) > 0)
             continue;
         if (!unanswered(c, &input)) {
             error(c, "TRYAGAIN the disk of this node was slow, and this was not carried out");

@@ -43,6 +43,11 @@ void stand_in_free(struct stand_in *s); /* closes the remaining clients; NULL is
 
 /* Adds a client, and takes ownership of fd. A client of the Unix socket needs no TLS. */
 void stand_in_take(struct stand_in *s, int fd, bool is_unix);
+/* The same for a client of the etcd port, once the hang is certain. A request in plain HTTP/1 gets
+ * 503. Other clients are closed. */
+void stand_in_take_etcd(struct stand_in *s, int fd);
+/* Closes the clients that were refused and are due (command/stranded.h). Times are monotonic. */
+void stand_in_close_refused(struct stand_in *s, uint64_t since_us, uint64_t now_us);
 /* Serves the clients that have input, or sleeps for up to timeout_ms. `waits_ms` is how long the
  * disk has not answered. */
 void stand_in_turn(struct stand_in *s, unsigned waits_ms, bool certain, int timeout_ms);

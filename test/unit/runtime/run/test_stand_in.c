@@ -9,6 +9,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "command/stranded.h"
+#include "net/os.h"
 #include "run/shard/stand_in.h"
 
 #define TURNS 3 /* enough for the requests in these tests */
@@ -289,6 +291,39 @@ static void test_unix_socket_needs_no_tls(void **state)
     need = TLS_OFF;
 }
 
+static void test_refused_clients_are_closed(void **state)
+{
+    uint64_t since_us = os_mono_us();
+    int refused = client_new(*state), admin = client_new(*state);
+    assert_string_equal(talk(*state, refused, "GET k\r\n", true), DOWN);
+    assert_string_equal(talk(*state, admin, "STATUS\r\n", true), DOWN);
+    stand_in_close_refused(*state, since_us, since_us + STRANDED_GRACE_US - 1);
+    assert_string_equal(talk(*state, refused, "", true), "");
+    stand_in_close_refused(*state, since_us, os_mono_us() + STRANDED_GRACE_US_MAX);
+    assert_string_equal(talk(*state, refused, "", true), "(closed)");
+    assert_string_equal(talk(*state, admin, "PING\r\n", true), "+PONG\r\n");
+    close(refused);
+    close(admin);
+}
+
+static void test_etcd_port(void **state)
+{
+    int fds[3][2];
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds[i]), 0);
+        stand_in_take_etcd(*state, fds[i][1]);
+    }
+    const char *reply = talk(*state, fds[0][0], "GET /health HTTP/1.1\r\n\r\n", true);
+    assert_ptr_equal(strstr(reply, "HTTP/1.1 503 "), reply);
+    assert_non_null(strstr(reply, "\r\n\r\n{\"health\":\"false\""));
+    assert_non_null(strstr(reply, "}\n(closed)"));
+    assert_string_equal(talk(*state, fds[1][0], "PR", true), "(closed)");
+    stand_in_end(*state); /* the silent one is no client of RESP */
+    assert_int_equal(given_back, -1);
+    for (int i = 0; i < 3; i++)
+        close(fds[i][0]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -303,6 +338,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_tls_waits, setup, teardown),
         cmocka_unit_test_setup_teardown(test_unix_socket_needs_no_tls, setup, teardown),
         cmocka_unit_test_setup_teardown(test_more_after_the_end, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_refused_clients_are_closed, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_etcd_port, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,7 @@
 /* Which connections a node closes when it is cut off or its disk hangs, and when. */
 #include "node/timing.h" /* before `node`, which its parameters would shadow */
 
+#include "command/abandoned.h"
 #include "command/stranded.h"
 #include "handlers/fake_relay.h"
 
@@ -163,6 +164,19 @@ static void test_hung_disk(void **state)
     assert_false(is_closed(client));
 }
 
+/* The watchdog abandons the sessions whose sockets it shuts down. */
+static void test_severed_sessions_begin_nothing(void **state)
+{
+    struct fake_client *worker = connect_with("BLPOP jobs 0"), *writer = connect_with("PING");
+    abandoned_mark(worker->session);
+    abandoned_mark(writer->session);
+    expect_in("RPUSH jobs job", ":1");
+    fake_settle(worker);
+    assert_true(contains(buffer_slice(&worker->out), "-TRYAGAIN "));
+    assert_true(contains(ask(writer, "DEL jobs"), "-TRYAGAIN "));
+    expect_in("LLEN jobs", ":1");
+}
+
 static int setup_two(void **state)
 {
     setup(state);
@@ -205,6 +219,7 @@ int main(void)
         TEST(test_what_closes_nothing),
         TEST(test_longer_election_timeout),
         TEST(test_hung_disk),
+        TEST(test_severed_sessions_begin_nothing),
         TEST(test_slots),
         cmocka_unit_test_setup_teardown(test_two_members, setup_two, teardown_clients),
     };
