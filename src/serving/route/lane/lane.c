@@ -11,6 +11,7 @@
 #include "group/group_weight.h"
 #include "node/timing.h"
 #include "route/lane/lane_batch.h"
+#include "route/lane/lane_floats.h"
 #include "route/lane/lane_keys.h"
 #include "route/lane/lane_txn.h"
 #include "route/nodes/script_nodes.h"
@@ -382,11 +383,15 @@ static void on_applied(struct group_proposal *p, int st, struct slice result)
 {
     struct lane *l = container_of(p, struct lane, proposal);
     sm_move(&l->sm, LANE_RUNS);
-    struct serve_item *i = item_of(list_first(&l->running));
+    struct serve_item *i = item_of(list_last(&l->running));
     if (st == 0 && l->as_entry && i != NULL) {
-        i->request.result_at = i->batch->results.len;
-        i->request.result_len = result.len;
-        buffer_append_slice(&i->batch->results, result);
+        struct buffer *results = &i->batch->results;
+        i->request.result_at = results->len;
+        if (l->batch.sums.len > 0 && result.data[0] == MACHINE_DONE)
+            lane_floats_result(buffer_slice(&l->batch.sums), result, results);
+        else
+            buffer_append_slice(results, result);
+        i->request.result_len = results->len - i->request.result_at;
     }
     if (st == 0 && result.data[0] != MACHINE_DONE)
         batch_broken(l);
@@ -469,6 +474,20 @@ static void batch_confirm(struct lane *l, struct group *g)
         batch_end(l, ST_AGAIN);
 }
 
+/* Proposes the commands of the batch's last item, whose result is then the entry's. */
+static void entry_propose(struct lane *l, struct group *g, struct slice entry, bool safe)
+{
+    uint64_t most = weight_bytes_max(l->front->node);
+    struct machine_weight weight;
+    l->as_entry = true;
+    machine_weigh(l->front->reach->machine, g, entry, most, true, &weight);
+    if (safe && weight_bytes(&weight.weight) <= most)
+        batch_propose(l, g, entry, &weight);
+    else
+        batch_broken(l); /* it runs again when the lane is drained */
+    weight_free(&weight.weight);
+}
+
 /* Proposes the commands of an item that has just run in the empty batch. drained: no other write is
  * in flight. */
 static void batch_as_entry(struct lane *l, struct serve_item *i, struct group *g, bool drained)
@@ -478,16 +497,8 @@ static void batch_as_entry(struct lane *l, struct serve_item *i, struct group *g
     CHECK(lane_request_open(l->front, i->request.command, &q));
     i->state = ITEM_RUNS;
     list_push_back(&l->running, &i->lane.link);
-    l->as_entry = true;
     bool safe = lane_batch_entry(&l->batch, &q, &entry) || drained;
-    uint64_t most = weight_bytes_max(l->front->node);
-    struct machine_weight weight;
-    machine_weigh(l->front->reach->machine, g, buffer_slice(&entry), most, true, &weight);
-    if (safe && weight_bytes(&weight.weight) <= most)
-        batch_propose(l, g, buffer_slice(&entry), &weight);
-    else
-        batch_broken(l); /* it runs again when the lane is drained */
-    weight_free(&weight.weight);
+    entry_propose(l, g, buffer_slice(&entry), safe);
 }
 
 static bool lacks_room(const struct serve_item *i, const struct group *g)
@@ -529,6 +540,12 @@ static void batch_run(struct lane *l, struct group *g, bool drained)
     } while (batch_takes_next(l, g));
     if (list_empty(&l->running))
         return;
+    if (unlikely(l->batch.entry.len > 0)) {
+        command = l->batch.entry; /* the batch may be freed while it is proposed */
+        l->batch.entry = (struct buffer){0};
+        entry_propose(l, g, buffer_slice(&command), true);
+        return;
+    }
     if (!lane_batch_needs_entry(&l->batch)) {
         batch_confirm(l, g);
         return;

@@ -15,6 +15,7 @@
 #include "machine/requests.h"
 #include "node/hits.h"
 #include "route/item_script.h"
+#include "route/lane/lane_floats.h"
 #include "route/lane/lane_keys.h"
 #include "route/reach.h"
 #include "route/serve/serve.h"
@@ -36,6 +37,8 @@ struct run { /* one run of one request */
     enum lane_outcome outcome;
     bool locks;            /* some keys of the partition are locked */
     bool remembers;        /* the request is numbered, and its reply is to be kept */
+    bool broken;           /* a watched key has changed */
+    bool sets_sums;        /* it is logged as commands: lane_floats.h */
     unsigned added;        /* rows added to batch->stamps */
     uint64_t loaded_bytes; /* of their values */
 };
@@ -397,6 +400,14 @@ static void look_typed(void *ctx, const struct key *key)
     typed->found |= group_look(typed->group, key, &record) == 0 && record_typed(&record);
 }
 
+/* The sums hold only for the rows that the run saw, so the entry needs a condition for each. */
+static bool may_set_sums(const struct run *run)
+{
+    const struct machine_opened *o = &run->request->opened;
+    return o->op == MACHINE_EXEC && o->request.number == 0 && !run->broken &&
+           run->batch->rows + run->added + o->conditions <= MACHINE_CONDITIONS_MAX;
+}
+
 /* Whether the replicas can run the request's commands themselves: see enum machine_way. */
 static bool may_be_entry(const struct run *run)
 {
@@ -404,7 +415,7 @@ static bool may_be_entry(const struct run *run)
     struct typed_keys typed = {.group = run->batch->group};
     if (!q->opened.lane)
         return true;
-    if (q->way == MACHINE_BY_LANE || q->scripts || q->floats)
+    if (q->way == MACHINE_BY_LANE || q->scripts || (q->floats && !may_set_sums(run)))
         return false;
     if (q->way == MACHINE_BY_ENTRY)
         return true;
@@ -434,14 +445,16 @@ static void check_size(struct run *run, uint64_t put_bytes, const struct lane_pa
     if (unlikely(b->patches.logged_bytes > before->logged_bytes))
         put_bytes += b->patches.logged_bytes - before->logged_bytes;
     bool too_many = is_large(b, rows) && !types_large_on(b->front->reach);
-    if (patches_need_new_batch(b, before, fits) ||
-        ((!fits || too_many || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run)))
+    bool as_entry = (!fits || too_many || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run);
+    run->sets_sums =
+        as_entry && run->request->floats && run->request->opened.lane && b->reply_bytes == 0;
+    if (patches_need_new_batch(b, before, fits) || (as_entry && !run->sets_sums))
         stop(run, LANE_AS_ENTRY);
-    else if (!fits)
+    else if (!fits && !as_entry)
         stop(run, LANE_LEAVES);
     else if (reserve_need(&run->rows.weight) > b->allowed)
         stop(run, LANE_NO_ROOM);
-    else if (too_many)
+    else if (too_many && !as_entry)
         stop(run, LANE_NO_LARGE);
 }
 
@@ -491,11 +504,11 @@ static void run_request(struct run *run, struct buffer *result)
     uint64_t begin_us = reruns_begin(run->reruns, b->front);
     overlay_save(b->writes);
     overlay_save(b->stamps);
-    bool holds = watches_hold(run);
-    buffer_append_u8(result, holds ? MACHINE_DONE : MACHINE_BROKEN);
+    run->broken = !watches_hold(run);
+    buffer_append_u8(result, run->broken ? MACHINE_BROKEN : MACHINE_DONE);
     if (run->request->opened.op == MACHINE_RUN)
         run_command(run, &run->request->item, result);
-    else if (holds)
+    else if (!run->broken)
         run_exec(run, result);
     eval_count_ns(b->front, run->rows.place.spent_ns);
     reruns_end(run->reruns, b->front, begin_us);
@@ -547,6 +560,16 @@ static void run_numbered(struct run *run, struct buffer *result)
     q.result = slice_make(result->data + at, result->len - at);
     if (!run->rows.missed && run->remembers)
         number_keep(run, &q);
+}
+
+static bool write_entry(struct lane_batch *b, const struct lane_request *q, struct slice body,
+                        uint32_t commands, struct buffer *out);
+
+static void set_sums(struct lane_batch *b, const struct lane_request *q, struct slice ran)
+{
+    BUFFER_AUTO struct buffer body = {0};
+    uint32_t commands = lane_floats_write(b->front, q, ran, &b->sums, &body);
+    CHECK(write_entry(b, q, buffer_slice(&body), commands, &b->entry));
 }
 
 enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request *q,
@@ -601,6 +624,8 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
     b->rows += run.added;
     b->need = reserve_most(b->need, reserve_need(&run.rows.weight));
     reserve_charge(b->front->node, &run.rows.weight);
+    if (unlikely(run.sets_sums))
+        set_sums(b, q, slice_make(result->data + at, result->len - at));
     return LANE_RAN;
 }
 
@@ -609,6 +634,8 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
 void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g,
                       enum reserve_need allowed)
 {
+    buffer_free(&b->entry);
+    buffer_free(&b->sums);
     *b = (struct lane_batch){
         .front = f,
         .group = g,
@@ -640,14 +667,16 @@ void lane_batch_free(struct lane_batch *b)
     overlay_free(b->sessions);
     buffer_free(&b->requests);
     buffer_free(&b->changes);
+    buffer_free(&b->entry);
+    buffer_free(&b->sums);
     notices_free(&b->notices);
     cold_keys_clear(&b->cold);
 }
 
 bool lane_batch_closed(const struct lane_batch *b)
 {
-    return command_bytes(b, b->rows) >= LANE_BATCH_BYTES || b->reply_bytes >= LANE_BATCH_BYTES ||
-           b->notices.bytes.len >= LANE_BATCH_BYTES ||
+    return b->entry.len > 0 || command_bytes(b, b->rows) >= LANE_BATCH_BYTES ||
+           b->reply_bytes >= LANE_BATCH_BYTES || b->notices.bytes.len >= LANE_BATCH_BYTES ||
            (unlikely(b->patches.whole_bytes != 0) && /* they count towards later scripts' limit */
             b->patches.whole_bytes > call_write_bytes_max(b->front->node) / 4) ||
            front_now_us(b->front) - b->begin_us >= LANE_BATCH_US || eval_rests(b->front);
@@ -748,7 +777,10 @@ static void stamp_note(void *ctx, const struct key *key)
     b->rows++;
 }
 
-bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct buffer *out)
+/* `body`: the request's conditions, and `commands` commands. With sums the lane sends the events of
+ * its own run. Replicas refuse that in a keyspace with HISTORY, where the event is that of SET. */
+static bool write_entry(struct lane_batch *b, const struct lane_request *q, struct slice body,
+                        uint32_t commands, struct buffer *out)
 {
     struct machine *m = b->front->reach->machine;
     const struct machine_opened *o = &q->opened;
@@ -768,14 +800,25 @@ bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct
         .spaces = &o->spaces,
         .request = o->request,
         .conditions = o->conditions + (guarded ? b->rows : 0),
-        .commands = o->commands,
+        .commands = commands,
     };
+    bool told = b->sums.len > 0 && guarded && !b->history;
+    if (!told)
+        notices_clear(&b->notices);
     machine_write_head(out, &head);
     for (size_t at = 0; guarded && overlay_next(b->stamps, &at, &key, &record);)
-        machine_write_condition(
-            out, &(struct machine_condition){.db = b->db, .key = key.bytes, .stamp = record.stamp});
-    buffer_append_slice(out, q->command);
+        machine_write_condition(out, &(struct machine_condition){.db = b->db,
+                                                                 .key = key.bytes,
+                                                                 .counter = told ? MACHINE_TOLD : 0,
+                                                                 .stamp = record.stamp});
+    buffer_append_slice(out, body);
     b->need = machine_frees(m, b->group, buffer_slice(out)) ? RESERVE_DELETES : RESERVE_ADDS;
     return guarded || PLANTED(limits_entry_unguarded) ||
            o->op == MACHINE_RUN; /* one command has nothing to undo */
+}
+
+bool lane_batch_entry(struct lane_batch *b, const struct lane_request *q, struct buffer *out)
+{
+    CHECK(!q->floats || !q->opened.lane);
+    return write_entry(b, q, q->command, q->opened.commands, out);
 }

@@ -5,9 +5,9 @@
  * belong to one incarnation of one keyspace, and run in one turn.
  *
  * The command is MACHINE_ROWS (machine/machine_writes.h), or, until WIRE_FEATURE_TYPES is on, a
- * MACHINE_EXEC of SET and DEL; lane_patches.h has another use of that form. Its conditions are the
- * stamps of all keys that the requests named. So replicas check these stamps and the keys' locks,
- * and run no script or collection handler.
+ * MACHINE_EXEC of SET and DEL; lane_patches.h and lane_floats.h also use that form. Its conditions
+ * are the stamps of all keys that the requests named. So replicas check these stamps and the keys'
+ * locks, and run no script or collection handler.
  *
  * A numbered request is checked as if the batch's earlier requests were applied. */
 #pragma once
@@ -58,6 +58,7 @@ struct lane_batch {
     struct buffer requests;      /* the numbered requests, encoded for the command */
     bool history;                /* the keyspace has HISTORY */
     struct buffer changes;       /* with HISTORY: each request's changes, for the command */
+    struct buffer entry, sums;   /* the command, if it is made by lane_floats.h, and its sums */
     size_t reply_bytes;
     bool logged;            /* it needs an entry even if it writes nothing */
     enum reserve_need need; /* the highest need of any request */
