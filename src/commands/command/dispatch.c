@@ -164,7 +164,7 @@ inline void dispatch_forget_tries(struct session *s)
     s->pings = 0;
     s->wants_node = false;
     s->fetch_error = 0;
-    s->fetch_rounds = 0;
+    s->fetches = (struct fetch_tries){0};
     if (unlikely(s->cold.count > 0))
         cold_keys_clear(&s->cold);
 }
@@ -360,14 +360,14 @@ static bool may_ask_nodes(const struct command *cmd)
 /* dispatch_call() while the budget is tight. false: parked. */
 static __attribute__((noinline)) bool call_within_budget(struct session *s, struct call *c)
 {
-    bool awaits_cache = session_budget_awaits_cache(c, s->fetch_rounds > 0);
+    bool awaits_cache = session_budget_awaits_cache(c, s->fetches.rounds > 0);
     uint64_t wanted = awaits_cache ? 0
                                    : session_budget_call(c, session_budget_admits(s),
                                                          session_budget_overdraws(s));
     if (!awaits_cache && wanted == 0)
         return true;
-    if (wanted != 0 && s->fetch_rounds > 1) /* rounds that a wait wastes don't count */
-        s->fetch_rounds = 1;
+    if (wanted != 0 && s->fetches.rounds > 1) /* rounds that a wait wastes don't count */
+        s->fetches = (struct fetch_tries){.rounds = 1};
     if (gather_first(s))
         return false;
     if (awaits_cache)
@@ -408,7 +408,7 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
             s->forwards = true; /* shards read the cold keys of a pipeline side by side */
             return false;
         }
-        if (fetch_gives_up(c, &s->fetch_rounds)) {
+        if (fetch_gives_up(c, &s->fetches)) {
             reply_error(c, FETCH_ROUNDS_TEXT);
             fetch_failed(s, c, output_start);
             return true;

@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "call/key_lists.h"
+#include "call/limits.h"
 #include "command/fetch.h"
 #include "store/cold_keys.h"
 #include "store/cold_rows.h"
@@ -228,12 +229,23 @@ static bool out_of_tickets(const struct cold_keys *cold)
     return tickets > TICKETS_MAX;
 }
 
+/* A run counts only its own time, but most is spent between runs, on rows that were evicted. */
+static bool out_of_time(const struct call *c, struct fetch_tries *tries)
+{
+    struct env *env = c->shard->env;
+    uint64_t now_us = (env->ops->ran_us != NULL ? env->ops->ran_us : env->ops->now_mono_us)(env);
+    if (tries->overflowed_us == 0)
+        tries->overflowed_us = now_us;
+    return now_us > tries->overflowed_us + call_time_ns_max(c, false) / 1000;
+}
+
 /* A fetch reads inline what the system still has in its page cache, and the cache exceeds its size
  * meanwhile. So rows beyond the cache can be at hand together, but not beyond the node's memory.
  * Rows that have to come from the disk evict one another before the fetch ends. If other commands
  * have evicted them, few of the command's own rows are resident, and it keeps trying. */
-bool fetch_gives_up(const struct call *c, unsigned *rounds)
+bool fetch_gives_up(const struct call *c, struct fetch_tries *tries)
 {
+    unsigned *rounds = &tries->rounds;
     uint64_t memory_bytes = __atomic_load_n(&c->node->large.machine_bytes, __ATOMIC_RELAXED);
     uint64_t bytes = 0;
     bool beyond_cache = false, overflows = false, far_beyond = false;
@@ -255,6 +267,8 @@ bool fetch_gives_up(const struct call *c, unsigned *rounds)
     if (beyond_cache && memory_bytes != 0 && bytes > memory_bytes / MEMORY_PART)
         return true;
     if (c->cold->advanced && out_of_tickets(c->cold))
+        return true;
+    if (overflows && (c->command->flags & CMD_NODES) && !c->cold->advanced && out_of_time(c, tries))
         return true;
     if (c->found_more) {
         *rounds = overflows ? *rounds : 1;

@@ -5,8 +5,14 @@
 
 struct fetch;
 
+struct fetch_tries { /* of one command; zeroed at its start */
+    unsigned rounds;
+    uint64_t overflowed_us; /* the thread's CPU time when its rows first exceeded the cache, or 0 */
+};
+
 /* A command whose keys are still cold after FETCH_ROUNDS_MAX fetches is refused with this error.
- * One whose rows clearly can't be in memory together is refused sooner. */
+ * One whose rows clearly can't be in memory together is refused sooner. So is a command on
+ * collections that has spent its time limit on rows beyond the cache. */
 #define FETCH_ROUNDS_TEXT                                                   \
     "ERR the keys of this command don't fit in memory together: name fewer" \
     " keys or elements at a time, or raise cache-memory"
@@ -21,5 +27,5 @@ void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *own
 struct cold_rows *fetch_rows(struct fetch *f);
 void fetch_cancel(struct fetch *f); /* NULL is allowed */
 /* Call after a run that ended with ST_COLD. Returns true if the command is to be refused with
- * FETCH_ROUNDS_TEXT. *rounds is the command's own, and starts as 0. */
-bool fetch_gives_up(const struct call *c, unsigned *rounds);
+ * FETCH_ROUNDS_TEXT. */
+bool fetch_gives_up(const struct call *c, struct fetch_tries *tries);

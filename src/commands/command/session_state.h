@@ -4,6 +4,7 @@
 
 #include "acl/caller.h"
 #include "command/failed_write.h"
+#include "command/fetch.h"
 #include "command/front_state.h"
 #include "command/large_request.h"
 #include "command/session.h"
@@ -61,7 +62,6 @@ struct session_gate {
 struct block; /* blocking.c */
 struct multi; /* multi_private.h */
 struct user;  /* user.h */
-struct fetch; /* fetch.c */
 struct request_needs;
 struct gather; /* gather.h */
 
@@ -91,19 +91,19 @@ struct session {
     uint64_t unknown_since_us;   /* when it began to wait for the cluster's state; 0: not waiting */
     uint64_t eviction_since_us;  /* when it began to wait in admit_size.c, or 0 */
     struct fetch *fetch;
-    struct gather *gather;  /* commands that run elsewhere, until all are answered */
-    unsigned fetch_rounds;  /* fetches for the current command, whose keys may evict each other */
-    struct cold_keys cold;  /* the cold rows that the current command needs */
-    uint64_t shards_wanted; /* shards that the command needs besides those of its keys */
-    uint64_t shards_busy;   /* shards that the command could not borrow */
-    unsigned pings;         /* how many times the command has waited for a busy shard */
-    bool wants_node;        /* the current script has called a command with CMD_ALL */
-    struct call_script script; /* state kept across reruns of the current command */
-    bool keys_counted;         /* KEYSPACE ALTER runs again, after its keys were counted */
-    bool script_sought;        /* other nodes were already asked for this EVALSHA's text */
-    int fetch_error;           /* why the current command's keys could not be read */
-    uint16_t script_window;    /* in a cluster: how many scripts to send together; 0: not set yet */
-    uint8_t txn_window;        /* the same for other transactions (relay_txns.h) */
+    struct fetch_tries fetches; /* for the current command, whose keys may evict each other */
+    struct gather *gather;      /* commands that run elsewhere, until all are answered */
+    struct cold_keys cold;      /* the cold rows that the current command needs */
+    uint64_t shards_wanted;     /* shards that the command needs besides those of its keys */
+    uint64_t shards_busy;       /* shards that the command could not borrow */
+    unsigned pings;             /* how many times the command has waited for a busy shard */
+    bool wants_node;            /* the current script has called a command with CMD_ALL */
+    struct call_script script;  /* state kept across reruns of the current command */
+    bool keys_counted;          /* KEYSPACE ALTER runs again, after its keys were counted */
+    bool script_sought;         /* other nodes were already asked for this EVALSHA's text */
+    int fetch_error;            /* why the current command's keys could not be read */
+    uint16_t script_window; /* in a cluster: how many scripts to send together; 0: not set yet */
+    uint8_t txn_window;     /* the same for other transactions (relay_txns.h) */
     uint64_t contended_until_us; /* until then, its transactions go to their keyspace's lane */
     /* offset in `reply` after the last script that ran here as a transaction */
     uint64_t script_txn_reply_end;

@@ -4,6 +4,8 @@
 #include "base/mem.h"
 #include "call/handlers.h"
 
+#define SKIP_AFTER 64 /* entries in a row that are not pending; then a seek is cheaper */
+
 bool stream_refs_parse(const struct call *c, int i, enum stream_refs *refs)
 {
     if (*refs != REFS_DEFAULT)
@@ -90,7 +92,17 @@ static bool is_pending(struct cursor *cursors, size_t count, struct stream_id id
     return false;
 }
 
-/* Removes the first `count` entries of `span` that are not pending. The cursors end with that. */
+static struct stream_id next_pending(const struct cursor *cursors, size_t count)
+{
+    struct stream_id id = STREAM_ID_MAX;
+    for (const struct cursor *k = cursors; k < cursors + count; k++)
+        if (k->valid && stream_id_less(k->at.id, id))
+            id = k->at.id;
+    return id;
+}
+
+/* Removes the first `count` entries of `span` that are not pending. The cursors end with that.
+ * Only the leaves near pending entries are read. */
 static uint64_t remove_unless_pending(struct call *c, struct collection *stream,
                                       struct stream_span span, uint64_t count,
                                       struct cursor *cursors, size_t groups)
@@ -109,8 +121,12 @@ static uint64_t remove_unless_pending(struct call *c, struct collection *stream,
                 buffer_append(&runs, &run, sizeof(run));
             run = (struct stream_span){run.first + 1, 0};
         } else {
-            run.count++;
-            removed++;
+            uint64_t taken = 1;
+            if ((run.count + 1) % SKIP_AFTER == 0)
+                taken += type_stream_skip(stream, &walk, next_pending(cursors, groups),
+                                          count - removed - 1);
+            run.count += taken;
+            removed += taken;
         }
     }
     buffer_append(&runs, &run, sizeof(run));

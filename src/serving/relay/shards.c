@@ -74,7 +74,7 @@ struct part { /* commands for one shard */
     unsigned unawaited;  /* no push waits for the first so many items */
     struct fetch *fetch;
     int fetch_error;
-    unsigned fetch_rounds;
+    struct fetch_tries fetches;
     struct cold_keys cold;
     struct call_script script;
     struct shard_hold hold; /* of the shards that a script wants beside this one */
@@ -405,14 +405,15 @@ static bool messages_wait(struct part *part, const struct call *c)
 /* dispatch_call() while the budget is tight. false: the part waits, or has to go back. */
 static bool call_within_budget(struct part *part, struct call *c)
 {
-    if (session_budget_awaits_cache(c, part->fetch_rounds > 0)) {
+    if (session_budget_awaits_cache(c, part->fetches.rounds > 0)) {
         part_wait(part, c->front, BUDGET_POLL_US);
         return false;
     }
     part->wanted_bytes =
         session_budget_call(c, !budget_is_full(&c->node->large.budget), part->overdraws);
-    if (part->wanted_bytes != 0 && part->fetch_rounds > 1)
-        part->fetch_rounds = 1; /* rounds that a wait wastes don't count */
+    if (part->wanted_bytes != 0 && part->fetches.rounds > 1)
+        part->fetches =
+            (struct fetch_tries){.rounds = 1}; /* rounds that a wait wastes don't count */
     return part->wanted_bytes == 0;
 }
 
@@ -464,7 +465,7 @@ static void part_held(struct shard_hold *hold)
 static enum item_result item_hold(struct part *part, struct call *c)
 {
     if ((c->shards_wanted & ~part->wanted) != 0)
-        part->fetch_rounds = 0;
+        part->fetches = (struct fetch_tries){0};
     part->wanted |= c->shards_wanted | UINT64_C(1) << c->shard->id;
     metrics_add(&c->node->metrics[c->shard->id].shard_holds, 1);
     if (part->holding) { /* they are let go first: shards are acquired in ascending order */
@@ -543,12 +544,12 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
         return item_hold(part, &c);
     if (c.status == ST_COLD && !((c.command->flags & CMD_READONLY) &&
                                  __atomic_load_n(&w->client.closed, __ATOMIC_RELAXED))) {
-        if (!fetch_gives_up(&c, &part->fetch_rounds))
+        if (!fetch_gives_up(&c, &part->fetches))
             return item_fetch(part, &c);
         reply_error(&c, FETCH_ROUNDS_TEXT);
     }
     part->slowed = false;
-    part->fetch_rounds = 0;
+    part->fetches = (struct fetch_tries){0};
     part->wanted = 0;
     call_script_end(&part->script);
     if (unlikely(part->cold.count > 0))

@@ -106,6 +106,22 @@ bool type_stream_next(struct collection_walk *walk, struct stream_entry *ret_ent
            decode_entry(walk->entries.nodes, stored, ret_entry);
 }
 
+uint64_t type_stream_skip(struct collection *c, struct collection_walk *walk, struct stream_id id,
+                          uint64_t most)
+{
+    struct tree_walk *at = &walk->entries;
+    uint64_t rank;
+    CHECK(!at->reverse);
+    if (!rank_of(c, id, &rank) || rank <= at->first)
+        return 0;
+    uint64_t skipped = rank - at->first < at->count ? rank - at->first : at->count;
+    skipped = skipped < most ? skipped : most;
+    at->first += skipped;
+    at->count -= skipped;
+    at->ready = 0; /* the next entry is sought by its rank */
+    return skipped;
+}
+
 /* --- changing --- */
 
 void type_stream_append(struct collection *c, struct stream_id id, const struct slice *words,

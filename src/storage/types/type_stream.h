@@ -54,6 +54,10 @@ struct stream_id type_stream_first_id(struct collection *c);
  * no node. */
 struct stream_span type_stream_span(struct collection *c, struct stream_range range);
 bool type_stream_next(struct collection_walk *walk, struct stream_entry *ret_entry);
+/* Moves a forward walk past the entries below `id`, without reading them, but past no more than
+ * `most`. Returns their number, which is 0 on failure. */
+uint64_t type_stream_skip(struct collection *c, struct collection_walk *walk, struct stream_id id,
+                          uint64_t most);
 
 /* Consumes the next field or value. Returns false if none is left. */
 bool stream_entry_take(struct stream_entry *entry, struct slice *ret_word);
