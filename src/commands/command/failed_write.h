@@ -2,8 +2,8 @@
  * cluster refuses the pushes among them (route/push_order.h).
  *
  * These are the commands that had arrived when the write's reply was handed to the host, including
- * those that the host had not read yet. A host reads only after all complete commands have run.
- * So no command needs a position: reads stop at the last such byte, and the next one ends the
+ * those in the socket or the backlog. The parser gets input only after all complete commands have
+ * run. So no command needs a position: reads stop at the last such byte, and the next one ends the
  * state.
  *
  * Not guaranteed: with TLS the host knows only an upper bound of its unread bytes. If its input

@@ -54,14 +54,16 @@ struct front_group {
     const struct field_expiry_ops *field_expiry; /* set if `sweep` is */
     uint64_t next_slowlog_id;                    /* this and the next three are relaxed atomics */
     uint64_t next_client_id;
-    uint64_t watches;                  /* total over all sessions */
-    uint64_t pubsub_serial;            /* serial number of the last published message */
-    uint64_t denial_ids;               /* atomic: the next id of an entry of ACL LOG */
-    struct users *users;               /* the initial users, or the last local change: users.h */
-    uint64_t users_version;            /* atomic: how many times the users were stored */
-    uint64_t users_start_epoch;        /* epoch of the users loaded at startup; 0: unknown */
-    uint64_t audit_serial;             /* atomic: counts the audit log's lines */
-    uint64_t deadline_offset_us;       /* atomic: see route/rpc_deadline.c; 0: not chosen yet */
+    uint64_t watches;            /* total over all sessions */
+    uint64_t pubsub_serial;      /* serial number of the last published message */
+    uint64_t denial_ids;         /* atomic: the next id of an entry of ACL LOG */
+    struct users *users;         /* the initial users, or the last local change: users.h */
+    uint64_t users_version;      /* atomic: how many times the users were stored */
+    uint64_t users_start_epoch;  /* epoch of the users loaded at startup; 0: unknown */
+    uint64_t audit_serial;       /* atomic: counts the audit log's lines */
+    uint64_t deadline_offset_us; /* atomic: see route/rpc_deadline.c; 0: not chosen yet */
+    uint64_t backlog_bytes;      /* atomic: the memory of all sessions' backlogs (backlog.h) */
+    bool backlog_turn;           /* atomic: a session has backlog.has_turn */
     uint64_t heartbeat_us, resumed_us; /* atomic: last heartbeat, end of last pause (abandoned.c) */
     /* atomic: whether SENTINEL was ever received, and ever refused (sentinel.h) */
     bool sentinel_asked, sentinel_refused;

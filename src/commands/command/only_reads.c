@@ -20,7 +20,8 @@ bool session_only_reads(const struct session *s)
 {
     bool waits = s->wait == WAIT_FETCH || s->wait == WAIT_FORWARD || s->wait == WAIT_PENDING ||
                  (s->wait == WAIT_NONE && s->cold.count > 0);
-    if (!waits || s->block != NULL || s->multi != NULL || !resp_idle(&s->resp))
+    if (!waits || s->block != NULL || s->multi != NULL || !resp_idle(&s->resp) ||
+        s->backlog.bytes > 0)
         return false;
     for (unsigned i = s->batch_at; i < s->batch_len; i++)
         if (!is_read(s->batch[i].command))

@@ -54,6 +54,7 @@ struct session *session_create(struct front *home, const struct session_options 
     reply_init(&s->reply);
     if (options->protocol != 0)
         s->reply.version = options->protocol;
+    list_init(&s->backlog.chunks);
     list_init(&s->watches);
     list_init(&s->versions);
     list_node_init(&s->wait_link);
@@ -94,6 +95,7 @@ void session_free(struct session *s)
         metrics_sub(&s->front->node->metrics[s->shard->id].blocked_clients, 1);
     blocking_free(s);
     session_budget_end(s);
+    backlog_free(s);
     free(s->name);
     free(s->lib_name);
     free(s->lib_version);

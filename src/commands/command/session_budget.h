@@ -17,7 +17,7 @@
  * (node/large.h). Otherwise slow_client.h limits the wait.
  *
  * The replies of a subscriber, or of a client that has stopped reading, leave the budget.
- * client-output-memory limits them. So a client may send a whole pipeline before it reads. */
+ * client-output-memory limits them. The rest of its pipeline waits in its backlog (backlog.h). */
 #pragma once
 
 #include <stdint.h>

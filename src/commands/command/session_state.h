@@ -3,6 +3,7 @@
 #pragma once
 
 #include "acl/caller.h"
+#include "command/backlog.h"
 #include "command/failed_write.h"
 #include "command/fetch.h"
 #include "command/front_state.h"
@@ -76,6 +77,7 @@ struct session {
     struct list_node doom_link; /* front->doomed */
 
     struct resp resp;
+    struct backlog backlog;
     struct reply reply;
     struct request batch[BATCH_COMMANDS];
     unsigned batch_at, batch_len;

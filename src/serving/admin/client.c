@@ -114,7 +114,7 @@ static uint64_t session_memory(const struct session *s)
     for (unsigned kind = 0; kind < TOPIC_KINDS; kind++)
         subscriptions += pubsub_count(s, kind);
     return sizeof(*s) + s->reply.memory_bytes + multi_bytes(s) + resp_memory(&s->resp) +
-           subscriptions * sizeof(struct subscription);
+           s->backlog.memory_bytes + subscriptions * sizeof(struct subscription);
 }
 
 static void append_session(struct call *c, struct buffer *out, const struct session *s)
@@ -163,7 +163,8 @@ static void each_session(struct call *c, void (*visit)(struct session *s, void *
 static void memory_visit(struct session *s, void *ctx)
 {
     struct client_memory *sum = ctx;
-    uint64_t input = resp_memory(&s->resp), output = s->reply.memory_bytes;
+    uint64_t input = resp_memory(&s->resp) + s->backlog.memory_bytes,
+             output = s->reply.memory_bytes;
     sum->bytes += session_memory(s);
     sum->input_max = input > sum->input_max ? input : sum->input_max;
     sum->output_max = output > sum->output_max ? output : sum->output_max;

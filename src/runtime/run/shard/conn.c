@@ -16,6 +16,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "command/access/auth.h"
+#include "command/backlog.h"
 #include "command/front.h"
 #include "command/only_reads.h"
 #include "command/session.h"
@@ -38,6 +39,19 @@
 #define PARTS_SHARE      4 /* replies on their way between shards get a fourth of the limit on top */
 #define UNSENT_PART      4096       /* of the machine, for each socket */
 #define UNSENT_BYTES_MAX (4u << 20) /* the kernel's own default limit */
+#define DEAF_US_MAX                                                               \
+    30000000 /* a client that sends may read nothing so long, if it is in the way \
+              */
+#define EARLY_BACKLOG_BYTES (1u << 20) /* until STALL_US: the client may only be a slow reader */
+
+struct awaited { /* a client that has to read before its session goes on */
+    struct list_node link;
+    uint64_t taken, taken_us; /* bytes that it had read at the last tick, and since when */
+    uint64_t received_us;     /* when its backlog last grew */
+    bool deaf;                /* it has read nothing for a tick or more */
+    bool sends;               /* it is deaf, and more of its input has come or waits */
+    bool receives;            /* the receive under way is for the backlog */
+};
 
 struct conn {
     struct loop_socket socket;
@@ -55,6 +69,7 @@ struct conn {
     bool room_made;           /* it was held back, and its session has not been told of the room */
     bool stalled;             /* the client has stopped reading */
     uint64_t taken, taken_us; /* bytes that it had read, and since when; 0: not watched */
+    struct awaited awaited;
     struct iovec iov[CONN_PIECES];
 };
 
@@ -66,6 +81,7 @@ void conn_set_init(struct conn_set *set)
     list_init(&set->output);
     list_init(&set->pushed);
     list_init(&set->held);
+    list_init(&set->awaited);
 }
 
 static const struct settings *settings_of(const struct shard_thread *t)
@@ -105,12 +121,17 @@ static uint64_t output_max(const struct shard_thread *t)
     return max > 0 ? max : UINT64_MAX;
 }
 
-bool conn_output_is_over(const struct shard_thread *t)
+static uint64_t output_sum(const struct shard_thread *t)
 {
     uint64_t sum = 0;
     for (unsigned i = 0; i < t->shared->count; i++)
         sum += metrics_read(&t->shared->node->metrics[i].client_output_bytes);
-    return sum > output_max(t);
+    return sum;
+}
+
+bool conn_output_is_over(const struct shard_thread *t)
+{
+    return output_sum(t) > output_max(t);
 }
 
 static void share_output(struct shard_thread *t)
@@ -129,6 +150,7 @@ static void conn_close(struct conn *c)
     list_remove(&c->output_link);
     list_remove(&c->push_link);
     list_remove(&c->held_link);
+    list_remove(&c->awaited.link);
     count_output(c, 0);
     if (sever_remove(&c->thread->sockets, &c->sever))
         metrics_add(&c->thread->metrics->stranded_disconnections, 1);
@@ -231,13 +253,18 @@ static bool host_has_room(void *host)
     return false;
 }
 
-static uint64_t host_unread_bytes(void *host)
+static uint64_t socket_unread_bytes(const struct loop_socket *socket)
 {
-    const struct loop_socket *socket = &((struct conn *)host)->socket;
     int queued = 0;
     if (ioctl(socket->fd, SIOCINQ, &queued) < 0)
         queued = 0;
     return (uint64_t)queued + (socket->held - socket->taken) + tls_port_unread_bytes(socket);
+}
+
+static uint64_t host_unread_bytes(void *host)
+{
+    const struct conn *c = host;
+    return socket_unread_bytes(&c->socket) + backlog_bytes(c->session);
 }
 
 static const struct session_host_ops host_ops = {
@@ -253,9 +280,39 @@ static const struct session_host_ops host_ops = {
 
 /* --- input --- */
 
+static bool waits_for_reader(const struct conn *c)
+{
+    return c->output_full || c->finishing || backlog_awaits_reader(c->session);
+}
+
+/* The next tick begins to watch it. */
+static void await_reader(struct conn *c)
+{
+    push(&c->thread->conns.awaited, &c->awaited.link);
+}
+
+static uint64_t deaf_us(const struct conn *c)
+{
+    return c->awaited.deaf ? loop_now(c->thread->loop).mono_us - c->awaited.taken_us : 0;
+}
+
+static void receive_backlog(struct conn *c)
+{
+    if (!c->awaited.deaf || c->socket.receiving || c->thread->conns.draining ||
+        !waits_for_reader(c) || !backlog_has_room(c->session) ||
+        (deaf_us(c) < STALL_US && backlog_bytes(c->session) >= EARLY_BACKLOG_BYTES))
+        return;
+    c->awaited.receives = true;
+    loop_receive(c->thread->loop, &c->socket);
+}
+
 static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_len)
 {
-    session_space(container_of(socket, struct conn, socket)->session, ret_data, ret_len);
+    struct conn *c = container_of(socket, struct conn, socket);
+    if (unlikely(c->awaited.receives))
+        backlog_space(c->session, ret_data, ret_len);
+    else
+        session_space(c->session, ret_data, ret_len);
 }
 
 /* What comes first over TLS comes behind the handshake. */
@@ -294,15 +351,22 @@ static void on_received(struct loop_socket *socket, ssize_t result)
         conn_close(c);
         return;
     }
-    if (result == 0) {
-        session_end(c->session);
-    } else {
+    if (result > 0) {
         if (c->is_unix)
             c->input_us = arrival_us(c->thread);
-        session_received(c->session, (size_t)result);
         metrics_add(&c->thread->metrics->net_input_bytes, (uint64_t)result);
         metrics_add(&c->thread->metrics->socket_reads, 1);
     }
+    if (unlikely(c->awaited.receives)) {
+        backlog_received(c->session, (size_t)result);
+        c->awaited.received_us = loop_now(c->thread->loop).mono_us;
+        receive_backlog(c);
+        return;
+    }
+    if (result == 0)
+        session_end(c->session);
+    else
+        session_received(c->session, (size_t)result);
     make_runnable(c);
 }
 
@@ -324,10 +388,14 @@ static void conn_run(struct conn *c)
     c->output_full = false;
     switch (session_run(c->session)) {
     case SESSION_IDLE:
-        if (c->thread->conns.draining)
+        if (c->thread->conns.draining) {
             c->finishing = true;
-        else
+        } else if (unlikely(backlog_feed(c->session))) {
+            make_runnable(c);
+        } else {
+            c->awaited.receives = false;
             loop_receive(c->thread->loop, &c->socket);
+        }
         break;
     case SESSION_MORE:
         make_runnable(c);
@@ -337,12 +405,16 @@ static void conn_run(struct conn *c)
             c->room_made = false;
             session_room_made(c->session);
         }
+        if (unlikely(backlog_awaits_reader(c->session)))
+            await_reader(c);
         break;
     case SESSION_CLOSING:
         c->finishing = true;
+        await_reader(c);
         break;
     case SESSION_OUTPUT_FULL:
         c->output_full = true;
+        await_reader(c);
         break;
     }
     want_flush(c);
@@ -393,6 +465,7 @@ static void on_sent(struct loop_socket *socket, ssize_t result)
         conn_close(c);
         return;
     }
+    c->awaited.deaf = false;
     session_output_done(c->session, (size_t)result);
     metrics_add(&c->thread->metrics->net_output_bytes, (uint64_t)result);
     metrics_add(&c->thread->metrics->socket_writes, 1);
@@ -438,6 +511,56 @@ static void look_at_reading(struct conn *c)
     set_stalled(c, now_us - c->taken_us >= STALL_US);
 }
 
+/* Notes whether the client reads, and whether it sends. */
+static void look_at_awaited(struct conn *c)
+{
+    struct awaited *a = &c->awaited;
+    uint64_t taken = bytes_taken(c), now_us = loop_now(c->thread->loop).mono_us;
+    a->deaf = c->socket.sending && a->taken_us != 0 && taken == a->taken;
+    if (!a->deaf) {
+        a->taken = taken;
+        a->taken_us = now_us;
+    }
+    a->sends = a->deaf && (now_us - a->received_us < STALL_US ||
+                           (!c->socket.ended && socket_unread_bytes(&c->socket) > 0));
+    if (!a->sends)
+        backlog_yield(c->session);
+    if (!c->socket.sending && !waits_for_reader(c)) {
+        list_remove(&a->link);
+        a->taken_us = 0;
+    }
+}
+
+/* Of the clients that can't finish sending, only the one with the longest backlog is closed in a
+ * tick. Its memory may be enough for the others. */
+static void tick_awaited(struct shard_thread *t)
+{
+    struct conn *worst = NULL;
+    list_foreach_safe (node, spare, &t->conns.awaited) {
+        struct conn *c = list_entry(node, struct conn, awaited.link);
+        look_at_awaited(c);
+        receive_backlog(c);
+        if (deaf_us(c) >= DEAF_US_MAX && waits_for_reader(c) && !backlog_has_room(c->session) &&
+            !c->socket.ended && socket_unread_bytes(&c->socket) > 0 &&
+            (worst == NULL || backlog_bytes(c->session) > backlog_bytes(worst->session)))
+            worst = c;
+    }
+    if (worst != NULL) {
+        backlog_refused(worst->session);
+        conn_close(worst);
+    }
+}
+
+/* Whether a client may be closed for client-output-memory. One that still sends its pipeline will
+ * read afterwards, so it is spared until the replies exceed the limit by half. */
+static bool has_stopped(const struct conn *c)
+{
+    if (!c->stalled || bytes_taken(c) != c->taken)
+        return false;
+    return !c->awaited.sends || deaf_us(c) >= DEAF_US_MAX ||
+           output_sum(c->thread) / 3 * 2 > output_max(c->thread);
+}
+
 /* Of the clients that have stopped reading, the one that wants most. No pause holds subscribers
  * back: so the largest of them goes first while they alone exceed the thread's share. NULL: there
  * is none that may be closed. */
@@ -456,7 +579,7 @@ static struct conn *greediest(const struct shard_thread *t)
         }
         uint64_t wanted = session_output_wanted(c->session);
         most_of_all = wanted > most_of_all ? wanted : most_of_all;
-        if (c->stalled && wanted > most && bytes_taken(c) == c->taken) {
+        if (wanted > most && has_stopped(c)) {
             most = wanted;
             stalled = c;
         }
@@ -486,8 +609,8 @@ static struct conn *paused_for_long(const struct shard_thread *t)
 {
     list_foreach (node, &t->conns.held) {
         struct conn *c = list_entry(node, struct conn, held_link);
-        if (c->stalled && loop_now(t->loop).mono_us - c->taken_us >= STALL_LONG_US &&
-            session_may_evict(c->session) && bytes_taken(c) == c->taken)
+        if (loop_now(t->loop).mono_us - c->taken_us >= STALL_LONG_US &&
+            session_may_evict(c->session) && has_stopped(c))
             return c;
     }
     return NULL;
@@ -738,6 +861,7 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
     list_node_init(&c->output_link);
     list_node_init(&c->push_link);
     list_node_init(&c->held_link);
+    list_node_init(&c->awaited.link);
     c->thread = t;
     c->is_unix = ends.is_unix;
     c->input_us = arrival_us(t);
@@ -791,6 +915,7 @@ void conn_tick_some(struct shard_thread *t)
         end_held_up(t);
     note_tick(t);
     share_output(t);
+    tick_awaited(t);
     t->conns.may_evict = true;
     unsigned some = (t->conns.count + TICK_PARTS - 1) / TICK_PARTS;
     while (some-- > 0) {
@@ -813,7 +938,7 @@ void conn_drain_all(struct shard_thread *t)
             continue;
         if (c->socket.receiving) {
             loop_receive_cancel(&c->socket);
-            c->finishing = true;
+            c->finishing |= !c->awaited.receives;
         }
         want_flush(c);
     }

@@ -2,6 +2,8 @@
  *
  * - Input is read only when the session asks for some, straight into its buffer: a client that
  *   sends faster than it is served waits in the socket.
+ * - The exception is a client that reads nothing while its session waits for it to. Its input goes
+ *   to the session's backlog (command/backlog.h). Without room there it is closed after 30 s.
  * - Output leaves at the end of a turn, one writev a connection, and only what the session
  *   releases: replies that wait for a sync stay.
  * - Messages that clients are subscribed to leave to PUSHES_A_TURN of them a turn: those that come
@@ -30,6 +32,7 @@ struct conn_set {
     struct list_head output;   /* may have something to send at the end of this turn */
     struct list_head pushed;   /* have messages to send, in this turn or in one of the next */
     struct list_head held;     /* wait for room in client-output-memory */
+    struct list_head awaited;  /* their session has waited for the client to read */
     unsigned count;
     uint64_t ticked_us, stalled_us; /* the last tick, and the one before the thread's last stall */
     unsigned stall_ticks;           /* for so many more, new input may date from that stall */
