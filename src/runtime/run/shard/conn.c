@@ -288,7 +288,8 @@ static bool waits_for_reader(const struct conn *c)
 /* The next tick begins to watch it. */
 static void await_reader(struct conn *c)
 {
-    push(&c->thread->conns.awaited, &c->awaited.link);
+    if (!c->socket.closing)
+        push(&c->thread->conns.awaited, &c->awaited.link);
 }
 
 static uint64_t deaf_us(const struct conn *c)
