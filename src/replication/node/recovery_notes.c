@@ -5,8 +5,8 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "node/spin.h"
+#include "wire/sizes_formats.h"
 
-#define FORMAT     4
 #define HEAD_BYTES 3
 #define NOTE_BYTES sizeof(struct recovery_note)
 #define FIELDS     (NOTE_BYTES / 8)
@@ -63,7 +63,7 @@ void recovery_list_free(struct recovery_list *list)
 
 void recovery_list_encode(const struct recovery_list *list, unsigned shard, struct buffer *out)
 {
-    buffer_append_u8(out, FORMAT);
+    buffer_append_u8(out, SIZES_FORMAT_RECOVERY);
     buffer_append_u16(out, (uint16_t)shard);
     for (unsigned i = 0; i < list->count; i++) {
         const union fields f = {list->notes[i]};
@@ -87,7 +87,7 @@ void recovery_notes_free(struct recovery_notes *r)
 void recovery_notes_decode(struct recovery_notes *r, uint64_t from, uint64_t now_us,
                            struct slice report)
 {
-    if (report.len % NOTE_BYTES != HEAD_BYTES || report.data[0] != FORMAT)
+    if (report.len % NOTE_BYTES != HEAD_BYTES || report.data[0] != SIZES_FORMAT_RECOVERY)
         return;
     unsigned shard = bytes_get_u16(report.data + 1), kept = 0;
     spin_lock(&r->locked);

@@ -6,11 +6,10 @@
 #include "base/planted.h"
 #include "base/reader.h"
 #include "node/spin.h"
+#include "wire/sizes_formats.h"
 
-#define FORMAT      9
-#define FORMAT_COPY 10
-#define ROW_BYTES   34
-#define LATE_US     200000
+#define ROW_BYTES 34
+#define LATE_US   200000
 /* For each report: clocks drift, and a lasting delay becomes the usual one. */
 #define DRIFT_US       10000
 #define EXCESS_PARTS   5
@@ -164,7 +163,7 @@ static void follow_incarnation(const struct node *node, unsigned db, struct spac
 void sizes_report_begin(struct buffer *out, const struct node *node, unsigned db,
                         uint64_t evictions, uint64_t age_ms, uint64_t now_us)
 {
-    buffer_append_u8(out, FORMAT);
+    buffer_append_u8(out, SIZES_FORMAT_KEYSPACE);
     buffer_append_u8(out, (uint8_t)db);
     buffer_append_u32(out, node_keyspace(node, db));
     buffer_append_u8(out, now_us < get(&node->sizes->spaces[db].asks_until_us));
@@ -185,9 +184,9 @@ void sizes_report_add(struct buffer *out, unsigned partition, uint64_t term, uin
 
 bool sizes_report_copy(struct buffer *out, struct slice report)
 {
-    if (report.len == 0 || report.data[0] != FORMAT)
+    if (report.len == 0 || report.data[0] != SIZES_FORMAT_KEYSPACE)
         return false;
-    buffer_append_u8(out, FORMAT_COPY);
+    buffer_append_u8(out, SIZES_FORMAT_KEYSPACE_COPY);
     buffer_append(out, report.data + 1, report.len - 1);
     return true;
 }
@@ -246,9 +245,11 @@ void sizes_hear(struct node *node, struct slice report, bool own, uint64_t now_u
                                .offset_us = now_us - sent_us,
                                .sent_us = sent_us,
                                .age_ms = age_ms};
-    enum source source = own ? SOURCE_OWN : format == FORMAT ? SOURCE_LEADER : SOURCE_COPY;
-    if (r.failed || (format != FORMAT && format != FORMAT_COPY) || db >= NODE_SPACES ||
-        r.left.len % ROW_BYTES != 0)
+    enum source source = own                               ? SOURCE_OWN
+                         : format == SIZES_FORMAT_KEYSPACE ? SOURCE_LEADER
+                                                           : SOURCE_COPY;
+    if (r.failed || (format != SIZES_FORMAT_KEYSPACE && format != SIZES_FORMAT_KEYSPACE_COPY) ||
+        db >= NODE_SPACES || r.left.len % ROW_BYTES != 0)
         return;
     struct space *s = lock(node, db);
     follow_incarnation(node, db, s);

@@ -18,7 +18,6 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
-#include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/state/cluster_libraries.h"
 #include "node/timing.h"
@@ -424,10 +423,8 @@ void cluster_message(struct cluster *c, uint64_t from, const struct raft_message
     case MESSAGE_CLUSTER_REPORT:
         cluster_rebuild_log_message(c, from, message);
         break;
-    case MESSAGE_CLUSTER_SIZES: /* each reader has its own values of the first byte */
+    case MESSAGE_CLUSTER_SIZES:
         cluster_sizes_heard(c, from, message->cluster_sizes.body);
-        cluster_heal_heard(c, from, message->cluster_sizes.body);
-        cluster_slow_heard(c, from, message->cluster_sizes.body);
         break;
     default:
         break;

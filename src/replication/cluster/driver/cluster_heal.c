@@ -13,9 +13,9 @@
 #include "group/quorums.h"
 #include "store/engine_install.h"
 #include "store/tier_damage.h"
+#include "wire/sizes_formats.h"
 #include "wire/version.h"
 
-enum { DAMAGED = 2, SOUND = 3, BEHIND = 5, OUTDATED = 6, BACKLOG = 7, REREAD = 8 };
 #define BODY_BYTES 11
 #define STEP_US    500000   /* between two messages, handovers or proposals for a partition */
 #define VALID_US   3000000  /* of a message */
@@ -91,18 +91,18 @@ static void note(const struct shard *s, unsigned place, uint64_t node, uint8_t w
 {
     CHECK(place < s->node->places);
     struct node_said *said = said_find(s, place, node), *all = s->node->parts[place].heal.said;
-    if (!is_owner(s, place, node) && (said == NULL || what != BEHIND))
+    if (!is_owner(s, place, node) && (said == NULL || what != SIZES_FORMAT_BEHIND))
         return;
     for (unsigned i = 0; said == NULL && i < RING_REPLICAS_MAX; i++)
         if (!is_owner(s, place, DAMAGE_GET(all[i].node)))
             said = &all[i];
     if (said == NULL) /* two shards have noted one node at once */
         return;
-    if (what != BACKLOG || DAMAGE_GET(said->node) != node) {
-        DAMAGE_SET(said->damaged_us, what == DAMAGED ? s->now_us : 0);
-        DAMAGE_SET(said->unfit_us, what != BACKLOG ? s->now_us : 0);
+    if (what != SIZES_FORMAT_BACKLOG || DAMAGE_GET(said->node) != node) {
+        DAMAGE_SET(said->damaged_us, what == SIZES_FORMAT_DAMAGED ? s->now_us : 0);
+        DAMAGE_SET(said->unfit_us, what != SIZES_FORMAT_BACKLOG ? s->now_us : 0);
     }
-    DAMAGE_SET(said->backlog_us, what == BACKLOG ? s->now_us : 0);
+    DAMAGE_SET(said->backlog_us, what == SIZES_FORMAT_BACKLOG ? s->now_us : 0);
     DAMAGE_SET(said->node, node);
 }
 
@@ -113,19 +113,20 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
     uint8_t what = reader_u8(&in);
     unsigned place = reader_u16(&in);
     uint64_t detail = reader_u64(&in);
-    if (body.len != BODY_BYTES || (s->node->damage == NULL && what != BACKLOG) ||
+    if (body.len != BODY_BYTES || (s->node->damage == NULL && what != SIZES_FORMAT_BACKLOG) ||
         !cluster_view_clustered(s->view) || place >= s->node->places)
         return;
     struct node_heal *heal = &s->node->parts[place].heal;
-    if (what == DAMAGED || what == BEHIND || what == BACKLOG)
+    if (what == SIZES_FORMAT_DAMAGED || what == SIZES_FORMAT_BEHIND || what == SIZES_FORMAT_BACKLOG)
         note(s, place, from, what);
-    bool asks = what == DAMAGED && (cluster_view_quorum(s->view, place) || !knows_repair(s, from));
-    if ((asks || what == REREAD) && is_owner(s, place, s->view->self)) {
+    bool asks = what == SIZES_FORMAT_DAMAGED &&
+                (cluster_view_quorum(s->view, place) || !knows_repair(s, from));
+    if ((asks || what == SIZES_FORMAT_REREAD) && is_owner(s, place, s->view->self)) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
-    } else if (what == OUTDATED && is_owner(s, place, from)) {
-        note(s, place, detail, DAMAGED);
-    } else if (what == SOUND) {
+    } else if (what == SIZES_FORMAT_OUTDATED && is_owner(s, place, from)) {
+        note(s, place, detail, SIZES_FORMAT_DAMAGED);
+    } else if (what == SIZES_FORMAT_SOUND) {
         DAMAGE_SET(heal->sound_node, from);
         DAMAGE_SET(heal->sound_epoch, detail);
         DAMAGE_SET(heal->sound_us, s->now_us);
@@ -150,7 +151,8 @@ static void tell(const struct shard *s, uint8_t what, unsigned place, const stru
     const struct ring_set voters = row_of(s, s->node->partitions).owners;
     for (unsigned i = 0; i < row->owners.count; i++)
         tell_node(s, what, place, row->owners.list[i].node, detail);
-    for (unsigned i = 0; what != SOUND && what != BACKLOG && i < voters.count; i++)
+    for (unsigned i = 0;
+         what != SIZES_FORMAT_SOUND && what != SIZES_FORMAT_BACKLOG && i < voters.count; i++)
         if (!ring_set_has_node(&row->owners, voters.list[i].node))
             tell_node(s, what, place, voters.list[i].node, detail);
 }
@@ -163,7 +165,7 @@ void cluster_heal_tell_backlog(const struct shard *s, unsigned place)
         return;
     const struct ring_row row = row_of(s, place);
     heal->backlog_us = s->now_us + STEP_US;
-    tell(s, BACKLOG, place, &row, row.epoch);
+    tell(s, SIZES_FORMAT_BACKLOG, place, &row, row.epoch);
 }
 
 /* Whether the replica here is the one that the row names, and has received the partition's rows.
@@ -266,7 +268,7 @@ void cluster_heal_recheck(const struct shard *s, unsigned place)
         if (said == NULL || !is_in_doubt(s, place, node))
             continue;
         if (cluster_look_live(s->view, node))
-            tell_node(s, REREAD, place, node, row.epoch);
+            tell_node(s, SIZES_FORMAT_REREAD, place, node, row.epoch);
         else /* DOUBT_US counts from its return */
             DAMAGE_SET(said->damaged_us, s->now_us - VALID_US);
     }
@@ -351,8 +353,8 @@ static void hand_over(struct cluster_shard *cs, struct group *g, const struct ri
     for (unsigned i = 0; i < row->owners.count; i++) {
         const struct ring_replica *r = &row->owners.list[i];
         if (group_needs_snapshot(g, r->id)) {
-            note(s, group_id(g), r->node, DAMAGED);
-            tell(s, OUTDATED, group_id(g), row, r->node);
+            note(s, group_id(g), r->node, SIZES_FORMAT_DAMAGED);
+            tell(s, SIZES_FORMAT_OUTDATED, group_id(g), row, r->node);
         }
         any_whole |= may_be_whole(s, g, r->node);
     }
@@ -396,7 +398,7 @@ static void step_damaged(struct cluster_shard *cs, unsigned place, const struct 
             groups_clear_vacant(gs, place);
         return;
     }
-    tell(s, DAMAGED, place, row, row->epoch);
+    tell(s, SIZES_FORMAT_DAMAGED, place, row, row->epoch);
     if ((row->stage == RING_LEARN || row->stage == RING_WRITE_BOTH) &&
         cluster_heal_move_waits(s, place) != 0)
         cluster_shard_step(cs, place, row, RING_SETTLED);
@@ -439,7 +441,7 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     if (heal->damaged && !damaged) {
         const struct ring_row healed = row_of(s, place);
         s->node->parts[place].recovery.healed_ms = s->now_ms;
-        tell(s, BEHIND, place, &healed, healed.epoch);
+        tell(s, SIZES_FORMAT_BEHIND, place, &healed, healed.epoch);
     }
     heal->damaged = damaged;
     uint32_t check =
@@ -455,9 +457,9 @@ static void look_at(struct cluster_shard *cs, unsigned place)
     if (damaged && (g != NULL || !engine_installing(s->engine)))
         step_damaged(cs, place, &row);
     else if (lags)
-        tell(s, BEHIND, place, &row, row.epoch);
+        tell(s, SIZES_FORMAT_BEHIND, place, &row, row.epoch);
     else if (!damaged && DAMAGE_GET(part->sound) == check && takes_part(s, place, &row))
-        tell(s, SOUND, place, &row, row.epoch);
+        tell(s, SIZES_FORMAT_SOUND, place, &row, row.epoch);
 }
 
 void cluster_heal_look(struct cluster_shard *cs)

@@ -30,14 +30,16 @@
  * know of it, as whoever found it may be gone; that a replica is late ends when a leader says so.
  */
 #include "base/bytes.h"
+#include "cluster/driver/cluster_heal.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/driver/cluster_size_copies.h"
+#include "cluster/driver/cluster_slow.h"
 #include "cluster/status/cluster_hints.h"
 #include "group/quorums.h"
 #include "node/recovery_notes.h"
 #include "node/sizes.h"
+#include "wire/sizes_formats.h"
 
-#define FORMAT        1
 #define TELL_US       1000000
 #define LEVEL_US      1000000
 #define SCRUB_BYTES   (2 + 4 * 8)
@@ -391,7 +393,7 @@ void cluster_sizes_turn(struct cluster *c)
     BUFFER_AUTO struct buffer body = {0};
     unsigned count = 0, said = 0;
     c->tell_us = now_us + TELL_US;
-    buffer_append_u8(&body, FORMAT);
+    buffer_append_u8(&body, SIZES_FORMAT_PARTITIONS);
     bool all = now_us - c->told_sizes_us >= c->options.sizes_us;
     if (all) {
         c->told_sizes_us = now_us;
@@ -503,19 +505,17 @@ static void late_untold(const struct node *node, const uint8_t *sizes, unsigned 
     }
 }
 
-/* Anything may be in it. */
-void cluster_sizes_heard(struct cluster *c, uint64_t from, struct slice body)
+static bool is_member(struct cluster *c, uint64_t node)
+{
+    return cluster_state_member(cluster_newest(c), node) != NULL;
+}
+
+static void on_partitions(struct cluster *c, uint64_t from, struct slice body)
 {
     struct node *node = c->shard->node;
     const uint8_t *sizes, *moves, *scrubs, *wanted, *leaderless, *late;
     unsigned size_count, move_count, scrub_count, wanted_count, leaderless_count, late_count;
-    if (cluster_state_member(cluster_newest(c), from) == NULL)
-        return;
-    recovery_notes_decode(node->recovery_notes, from, c->shard->now_us, body);
-    cluster_votes_heard(c, body);
-    sizes_hear(node, body, false, c->shard->now_us);
-    cluster_size_copies_send(c->shard, from, body);
-    if (body.len < 1 || body.data[0] != FORMAT)
+    if (!is_member(c, from))
         return;
     body = slice_make(body.data + 1, body.len - 1);
     if (!take_rows(&body, 2 + 8, &size_count, &sizes) ||
@@ -556,4 +556,39 @@ void cluster_sizes_heard(struct cluster *c, uint64_t from, struct slice body)
         late_heard(c, from, late + i * 4);
     cluster_lags_heard(c, from, &body);
     cluster_loads_heard(c, from, body);
+}
+
+static void on_recovery(struct cluster *c, uint64_t from, struct slice body)
+{
+    if (is_member(c, from))
+        recovery_notes_decode(c->shard->node->recovery_notes, from, c->shard->now_us, body);
+}
+
+static void on_keyspace(struct cluster *c, uint64_t from, struct slice body)
+{
+    if (!is_member(c, from))
+        return;
+    sizes_hear(c->shard->node, body, false, c->shard->now_us);
+    cluster_size_copies_send(c->shard, from, body);
+}
+
+static void on_votes(struct cluster *c, uint64_t from, struct slice body)
+{
+    if (is_member(c, from))
+        cluster_votes_heard(c, body);
+}
+
+/* Anything may be in the body. A number that is listed twice does not compile. */
+void cluster_sizes_heard(struct cluster *c, uint64_t from, struct slice body)
+{
+    switch (body.len > 0 ? body.data[0] : 0) {
+#define FORMAT(number, NAME, reader) \
+    case SIZES_FORMAT_##NAME:        \
+        reader(c, from, body);       \
+        break;
+#include "wire/sizes_formats.def"
+#undef FORMAT
+    default:
+        break;
+    }
 }

@@ -5,9 +5,10 @@
 #include "base/planted.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/state/cluster_setting.h"
+#include "wire/sizes_formats.h"
 #include "wire/version.h"
 
-enum { FORMAT = 16, BODY_BYTES = 10 };
+enum { BODY_BYTES = 10 };
 enum { ECHO = 1, BLAMES = 2, BUSY = 4, STALLS = 8 };
 
 #define PROBE_US       UINT64_C(1000000) /* the mean interval */
@@ -29,7 +30,7 @@ static bool is_other_member(const struct cluster *c, const struct cluster_known 
 
 static void tell(const struct cluster *c, uint64_t node, uint8_t flags, uint64_t sent_us)
 {
-    uint8_t body[BODY_BYTES] = {FORMAT, flags};
+    uint8_t body[BODY_BYTES] = {SIZES_FORMAT_PROBE, flags};
     struct raft_message m = {.code = MESSAGE_CLUSTER_SIZES, .group = c->group};
     bytes_put_u64(body + 2, sent_us);
     m.cluster_sizes.body = slice_make(body, sizeof(body));
@@ -108,7 +109,7 @@ static void on_echo(struct cluster *c, struct cluster_known *k, uint8_t flags, u
 void cluster_slow_heard(struct cluster *c, uint64_t from, struct slice body)
 {
     const struct cluster_known *found = cluster_known_node(c, from);
-    if (body.len < BODY_BYTES || body.data[0] != FORMAT || found == NULL ||
+    if (body.len < BODY_BYTES || body.data[0] != SIZES_FORMAT_PROBE || found == NULL ||
         !is_other_member(c, found))
         return;
     struct cluster_known *k = &c->known[found - c->known];

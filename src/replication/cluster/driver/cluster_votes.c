@@ -9,8 +9,8 @@
 #include "base/bytes.h"
 #include "cluster/driver/cluster_inner.h"
 #include "node/timing.h"
+#include "wire/sizes_formats.h"
 
-#define FORMAT    32
 #define ROW_BYTES (8 + 1)
 #define REPORT_US 1000000
 #define EXPIRY_US 3000000
@@ -47,7 +47,7 @@ static bool take(struct cluster *c, const uint8_t *rows, unsigned count)
 void cluster_votes_heard(struct cluster *c, struct slice body)
 {
     if (body.len % ROW_BYTES != 1 || body.len / ROW_BYTES > CLUSTER_VOTERS_MAX ||
-        body.data[0] != FORMAT)
+        body.data[0] != SIZES_FORMAT_VOTES)
         return;
     c->votes.reported_us = c->shard->now_us;
     if (take(c, body.data + 1, (unsigned)(body.len / ROW_BYTES)))
@@ -80,7 +80,7 @@ static bool is_sole(const struct raft_config *config, const struct ring_replica 
 
 static void report(struct cluster *c, const struct group *g, bool committed)
 {
-    uint8_t body[1 + CLUSTER_VOTERS_MAX * ROW_BYTES] = {FORMAT}, *at = body + 1;
+    uint8_t body[1 + CLUSTER_VOTERS_MAX * ROW_BYTES] = {SIZES_FORMAT_VOTES}, *at = body + 1;
     uint64_t epoch, now_us = c->shard->now_us;
     const struct ring_set *voters = cluster_state_voters(cluster_newest(c), &epoch);
     unsigned idle = 0, count;
