@@ -7,7 +7,9 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
 #include "base/plural.h"
+#include "cli/status_numbers.h"
 #include "client/fields.h"
 #include "client/layout.h"
 
@@ -36,24 +38,24 @@ int64_t cluster_page_leads(const struct resp_reply *member)
 
 /* --- status --- */
 
-static void append_health(const struct resp_reply *status, struct buffer *out)
+static void add_health(const struct resp_reply *status, struct status_lines *lines)
 {
-    buffer_append_str(out, "health      ");
+    struct buffer *out = status_lines_add(lines, "health", STATUS_ESSENTIAL);
     layout_clean(out, fields_text(status, "health"));
     for (size_t i = 0; i < fields_count(status, "reasons"); i++) {
         const struct resp_reply *reason = fields_item(status, "reasons", i);
-        buffer_append_str(out, i == 0 ? ": " : "            ");
+        if (i == 0)
+            buffer_append_str(out, ": ");
+        else
+            out = status_lines_add(lines, "", STATUS_REASON);
         layout_clean(out, reason->data == NULL ? "" : (const char *)reason->data);
-        buffer_append_str(out, i + 1 < fields_count(status, "reasons") ? "\n" : "");
     }
-    buffer_append_str(out, "\n");
 }
 
 static void append_log(const struct resp_reply *status, struct buffer *out)
 {
     const char *leader = fields_text(status, "log_leader");
     bool first = true;
-    buffer_append_str(out, "log         ");
     if (leader[0] == '\0') {
         buffer_append_str(out, "no leader is known");
     } else {
@@ -69,7 +71,6 @@ static void append_log(const struct resp_reply *status, struct buffer *out)
         layout_clean(out, fields_text(m, "name"));
         first = false;
     }
-    buffer_append_str(out, "\n");
 }
 
 /* "2 replicas each", or "1 to 3 replicas" where keyspaces have their own numbers. */
@@ -87,7 +88,7 @@ void cluster_page_replicas(const struct resp_reply *partitions, struct buffer *o
 static void append_partitions(const struct resp_reply *status, struct buffer *out)
 {
     const struct resp_reply *p = fields_get(status, "partitions");
-    buffer_printf(out, "partitions  %" PRId64 ", with ", fields_int(p, "count", 0));
+    buffer_printf(out, "%" PRId64 ", with ", fields_int(p, "count", 0));
     cluster_page_replicas(p, out);
     static const struct {
         const char *field, *text;
@@ -103,7 +104,6 @@ static void append_partitions(const struct resp_reply *status, struct buffer *ou
         if (count > 0)
             buffer_printf(out, "; %" PRId64 " %s", count, counts[i].text);
     }
-    buffer_append_str(out, "\n");
 }
 
 /* Milliseconds with two decimals; -: none. */
@@ -144,7 +144,8 @@ static void add_figures(struct table *t, const struct cluster_figures *f)
     table_text(t, 16, f->version);
 }
 
-static void add_member(struct table *t, const struct resp_reply *m, const struct cluster_figures *f)
+/* Returns whether the member is alive, and has no trouble. */
+static bool add_member(struct table *t, const struct resp_reply *m, const struct cluster_figures *f)
 {
     BUFFER_AUTO struct buffer cell = {0};
     const char *state = fields_text(m, "state"), *reach = fields_text(m, "reach");
@@ -171,6 +172,7 @@ static void add_member(struct table *t, const struct resp_reply *m, const struct
     if (fields_int(m, "parted", 0) != 0)
         buffer_append_str(&cell, ", no link");
     table_cell(t, 4, &cell);
+    bool is_healthy = slice_equal(buffer_slice(&cell), slice_str("alive"));
     buffer_clear(&cell);
     if (myself)
         buffer_append_str(&cell, "-");
@@ -189,6 +191,7 @@ static void add_member(struct table *t, const struct resp_reply *m, const struct
         layout_bytes(&cell, (uint64_t)fields_int(m, "disk_used_bytes", 0));
     table_cell(t, 9, &cell);
     add_figures(t, f);
+    return is_healthy;
 }
 
 /* "CLUSTER REMOVE n3" as the user of the client types it. */
@@ -203,46 +206,51 @@ static void append_command(const char *command, const char *torc, struct buffer 
     }
 }
 
-static void append_step(const char *text, const char *command, const char *torc, struct buffer *out)
+static void add_step(const char *label, enum status_rank rank, const char *text,
+                     const char *command, const char *torc, struct status_lines *lines)
 {
+    struct buffer *out = status_lines_add(lines, label, rank);
     layout_clean(out, text);
-    if (command[0] != '\0') { /* a line of its own, to be copied */
-        buffer_append_str(out, ":\n              ");
-        append_command(command, torc, out);
-    }
-    buffer_append_str(out, "\n");
+    if (command[0] == '\0')
+        return;
+    buffer_append_str(out, ":");
+    out = status_lines_add(lines, "", rank); /* a line of its own, to be copied */
+    buffer_append_str(out, "  ");
+    append_command(command, torc, out);
+}
+
+static void add_replacement(const char *label, const char *node, const char *torc,
+                            struct status_lines *lines)
+{
+    BUFFER_AUTO struct buffer text = {0}, command = {0};
+    buffer_printf(&text, "start node %s again, or let a new node join and replace it%c", node, 0);
+    buffer_printf(&command, "CLUSTER REPLACE %s NEW-NODE%c", node, 0);
+    add_step(label, STATUS_ADVICE, (char *)text.data, (char *)command.data, torc, lines);
 }
 
 void cluster_page_next(const struct resp_reply *status, const char *torc, unsigned width,
-                       struct buffer *out)
+                       struct status_lines *lines)
 {
     for (size_t i = 0; i < fields_count(status, "next"); i++) {
         const struct resp_reply *step = fields_item(status, "next", i);
-        buffer_append_str(out, i == 0 ? "next        " : "            ");
-        const char *text = fields_text(step, "text"), *node = fields_text(step, "node");
+        const char *label = i == 0 ? "next" : "", *text = fields_text(step, "text");
         if (width > 0 && strstr(text, "or remove it if") != NULL) {
-            buffer_append_str(out, "start node ");
-            layout_clean(out, node);
-            buffer_append_str(out,
-                              " again, or let a new node join and replace it:\n              ");
-            append_command("CLUSTER REPLACE ", torc, out);
-            layout_clean(out, node);
-            buffer_append_str(out, " NEW-NODE\n            ");
+            add_replacement(label, fields_text(step, "node"), torc, lines);
+            label = "";
             text = "or remove it if it is gone for good, and no node takes its place";
         }
-        append_step(text, fields_text(step, "command"), torc, out);
+        add_step(label, STATUS_ADVICE, text, fields_text(step, "command"), torc, lines);
     }
 }
 
-static void append_warnings(const struct resp_reply *status, const char *head, const char *field,
-                            const char *torc, struct buffer *out)
+static void add_warnings(const struct resp_reply *status, const char *label, const char *field,
+                         const char *torc, struct status_lines *lines)
 {
     for (size_t i = 0; i < fields_count(status, field); i++) {
         const struct resp_reply *warning = fields_item(status, field, i);
-        buffer_append_str(out, head);
-        layout_clean(out, fields_text(warning, "text"));
-        buffer_append_str(out, "\n            ");
-        append_step(fields_text(warning, "remedy"), fields_text(warning, "command"), torc, out);
+        layout_clean(status_lines_add(lines, label, STATUS_REASON), fields_text(warning, "text"));
+        add_step("", STATUS_REASON, fields_text(warning, "remedy"), fields_text(warning, "command"),
+                 torc, lines);
     }
 }
 
@@ -262,12 +270,12 @@ void cluster_page_seen_by(const struct resp_reply *status, struct buffer *out)
 }
 
 /* Nothing where the server does not say it, or knows it only of the past. */
-static void append_may_fail(const struct resp_reply *status, struct buffer *out)
+static void add_may_fail(const struct resp_reply *status, struct status_lines *lines)
 {
     size_t count = fields_count(status, "may_fail"), all = fields_count(status, "members");
     if (fields_get(status, "may_fail") == NULL || !is_member(status))
         return;
-    buffer_append_str(out, "tolerates   ");
+    struct buffer *out = status_lines_add(lines, "tolerates", STATUS_DETAIL);
     if (count == 0)
         buffer_append_str(out,
                           "no node failure now: losing any node would leave something unserved");
@@ -278,44 +286,56 @@ static void append_may_fail(const struct resp_reply *status, struct buffer *out)
         buffer_append_str(out, i == 0 ? "the failure of " : i + 1 == count ? " or " : ", ");
         layout_clean(out, name->data == NULL ? "" : (const char *)name->data);
     }
-    buffer_append_str(out, count > 0 && count < all ? ", but of no other node\n" : "\n");
+    buffer_append_str(out, count > 0 && count < all ? ", but of no other node" : "");
 }
 
-/* Older servers say nothing of it. */
-static void append_says(const struct resp_reply *of, const char *head, const char *field,
-                        struct buffer *out)
+/* A sentence of the server; older servers may lack it. */
+static void add_says(const struct resp_reply *of, const char *label, const char *field,
+                     struct status_lines *lines)
 {
-    const char *says = fields_text(of, field);
-    if (*says == '\0')
-        return;
-    buffer_append_str(out, head);
-    layout_clean(out, says);
-    buffer_append_str(out, "\n");
+    if (fields_text(of, field)[0] != '\0')
+        layout_clean(status_lines_add(lines, label, STATUS_DETAIL), fields_text(of, field));
 }
 
-static void append_recovery(const struct resp_reply *status, struct buffer *out)
+/* The same for a sentence with amounts, which a terminal gets in its own format. */
+static void add_amounts(const struct resp_reply *of, const char *label, const char *field,
+                        unsigned width, struct status_lines *lines)
+{
+    BUFFER_AUTO struct buffer says = {0};
+    layout_clean(&says, fields_text(of, field));
+    buffer_append_u8(&says, '\0');
+    if (width > 0 && says.len > 1)
+        status_numbers_append((char *)says.data, status_lines_add(lines, label, STATUS_DETAIL));
+    else
+        add_says(of, label, field, lines);
+}
+
+static void add_recovery(const struct resp_reply *status, unsigned width,
+                         struct status_lines *lines)
 {
     size_t count = fields_count(status, "recovery");
     for (size_t i = 0; i < count && i < RECOVERY_LINES_MAX; i++)
-        append_says(fields_item(status, "recovery", i), i == 0 ? "recovery    " : "            ",
-                    "text", out);
+        add_amounts(fields_item(status, "recovery", i), i == 0 ? "recovery" : "", "text", width,
+                    lines);
     if (count > RECOVERY_LINES_MAX)
-        buffer_printf(out, "            and %zu more: see --json\n", count - RECOVERY_LINES_MAX);
+        buffer_printf(status_lines_add(lines, "", STATUS_DETAIL), "and %zu more: see --json",
+                      count - RECOVERY_LINES_MAX);
 }
 
-static void append_history(const struct cluster_figures *figures, size_t count, struct buffer *out)
+static void add_history(const struct cluster_figures *figures, size_t count,
+                        struct status_lines *lines)
 {
     uint64_t most = 0;
     for (size_t i = 0; figures != NULL && i < count; i++)
         most = figures[i].history_bytes > most ? figures[i].history_bytes : most;
     if (most > 0)
-        buffer_printf(out, "history     up to %.1f MiB of changes on a node\n",
-                      (double)most / (1 << 20));
+        buffer_printf(status_lines_add(lines, "history", STATUS_DETAIL),
+                      "up to %.1f MiB of changes on a node", (double)most / (1 << 20));
 }
 
-/* "0.6.0 on n1, n2; 0.5.0 on n3". Returns false, and appends nothing, unless versions differ. */
-static bool append_versions(const struct resp_reply *status, const struct cluster_figures *figures,
-                            struct buffer *out)
+/* "0.6.0 on n1, n2; 0.5.0 on n3". Returns false, and adds nothing, unless versions differ. */
+static bool add_versions(const struct resp_reply *status, const struct cluster_figures *figures,
+                         struct status_lines *lines)
 {
     BUFFER_AUTO struct buffer line = {0};
     size_t count = figures != NULL ? fields_count(status, "members") : 0, versions = 0;
@@ -334,7 +354,7 @@ static bool append_versions(const struct resp_reply *status, const struct cluste
         }
     }
     if (versions > 1)
-        buffer_printf(out, "builds      %.*s\n", (int)line.len, (const char *)line.data);
+        buffer_append_slice(status_lines_add(lines, "builds", STATUS_DETAIL), buffer_slice(&line));
     return versions > 1;
 }
 
@@ -350,8 +370,8 @@ static void narrow(struct table *t, const char *const *heads, unsigned width)
                 t->hidden |= 1u << column;
 }
 
-void cluster_page_status(const struct resp_reply *status, const struct cluster_figures *figures,
-                         const char *torc, unsigned width, struct buffer *out)
+static void add_members(const struct resp_reply *status, const struct cluster_figures *figures,
+                        unsigned width, struct status_lines *lines)
 {
     static const char *const heads[TABLE_COLUMNS_MAX] = {
         "",         "node",       "address",     "zone",         "state",
@@ -360,43 +380,61 @@ void cluster_page_status(const struct resp_reply *status, const struct cluster_f
         "memory",   "version"};
     struct table t = {
         .columns = TABLE_COLUMNS_MAX, .numbers = 1023u << 6, .keep = 2, .grouped = width > 0};
-    const char *id = fields_text(status, "cluster");
-    while (*id == '0')
-        id++;
-    buffer_append_str(out, "cluster     ");
-    layout_clean(out, id);
-    buffer_printf(out, ", epoch %" PRId64 ", ", fields_int(status, "epoch", 0));
-    cluster_page_seen_by(status, out);
-    buffer_append_str(out, "\n");
-    append_health(status, out);
-    cluster_page_next(status, torc, width, out);
-    append_warnings(status, "at risk     ", "warnings", torc, out);
-    append_warnings(status, "refused     ", "refused", torc, out);
-    append_may_fail(status, out);
-    append_log(status, out);
-    append_partitions(status, out);
-    append_recovery(status, out);
-    append_history(figures, fields_count(status, "members"), out);
-    append_says(status, "redis-mode  ", "redis_mode_says", out);
-    if (width > 0 && fields_get(status, "leaders_say") != NULL)
-        append_says(status, "leaders     ", "leaders_say", out);
-    else
-        append_says(status, "homes       ", "homes_say", out);
-    append_says(status, "spreading   ", "spreading_says", out);
-    append_says(status, "limits      ", "limits_say", out);
-    append_says(status, "eviction    ", "eviction_says", out);
-    append_says(status, "conflicts   ", "conflicts_say", out);
-    if (width == 0 || !append_versions(status, figures, out))
-        append_says(status, "builds      ", "builds_say", out);
-    append_says(fields_get(status, "backup"), "backup      ", "says", out);
-    append_says(fields_get(status, "backup"), "points      ", "points_say", out);
-    append_says(fields_get(status, "tls"), "certificate ", "certificate_says", out);
-    append_says(fields_get(status, "tls"), "plain links ", "plain_says", out);
-    buffer_append_str(out, "\n");
+    /* Each part of a table that goes on below has an empty line, the heads, and the members. */
+    size_t count = fields_count(status, "members"), rows = 2 + count;
+    MEM_AUTO bool *is_healthy = mem_zalloc(rows);
+    BUFFER_AUTO struct buffer text = {0};
     for (unsigned i = 0; i < TABLE_COLUMNS_MAX; i++)
         table_text(&t, i, heads[i]);
-    for (size_t i = 0; i < fields_count(status, "members"); i++)
-        add_member(&t, fields_item(status, "members", i), figures == NULL ? NULL : &figures[i]);
+    for (size_t i = 0; i < count; i++)
+        is_healthy[2 + i] =
+            add_member(&t, fields_item(status, "members", i), figures == NULL ? NULL : &figures[i]);
     narrow(&t, heads, width);
-    table_print(&t, width, out);
+    buffer_append_str(&text, "\n");
+    table_print(&t, width, &text);
+    buffer_append_u8(&text, '\0');
+    char *rest = (char *)text.data;
+    for (size_t row = 0; *rest != '\0'; row++) {
+        enum status_rank rank = is_healthy[row % rows] ? STATUS_HEALTHY_NODE : STATUS_ESSENTIAL;
+        buffer_append_str(status_lines_add(lines, NULL, rank), strsep(&rest, "\n"));
+    }
+}
+
+static void append_identity(const struct resp_reply *status, struct buffer *out)
+{
+    const char *id = fields_text(status, "cluster");
+    layout_clean(out, id + strspn(id, "0"));
+    buffer_printf(out, ", epoch %" PRId64 ", ", fields_int(status, "epoch", 0));
+    cluster_page_seen_by(status, out);
+}
+
+void cluster_page_status(const struct resp_reply *status, const struct cluster_figures *figures,
+                         const char *torc, unsigned width, struct status_lines *lines)
+{
+    append_identity(status, status_lines_add(lines, "cluster", STATUS_DETAIL));
+    add_health(status, lines);
+    cluster_page_next(status, torc, width, lines);
+    add_warnings(status, "at risk", "warnings", torc, lines);
+    add_warnings(status, "refused", "refused", torc, lines);
+    add_may_fail(status, lines);
+    append_log(status, status_lines_add(lines, "log", STATUS_DETAIL));
+    append_partitions(status, status_lines_add(lines, "partitions", STATUS_DETAIL));
+    add_recovery(status, width, lines);
+    add_history(figures, fields_count(status, "members"), lines);
+    add_says(status, "redis-mode", "redis_mode_says", lines);
+    if (width > 0 && fields_get(status, "leaders_say") != NULL)
+        add_says(status, "leaders", "leaders_say", lines);
+    else
+        add_says(status, "homes", "homes_say", lines);
+    add_says(status, "spreading", "spreading_says", lines);
+    add_amounts(status, "limits", "limits_say", width, lines);
+    add_says(status, "eviction", "eviction_says", lines);
+    add_amounts(status, "conflicts", "conflicts_say", width, lines);
+    if (width == 0 || !add_versions(status, figures, lines))
+        add_says(status, "builds", "builds_say", lines);
+    add_amounts(fields_get(status, "backup"), "backup", "says", width, lines);
+    add_says(fields_get(status, "backup"), "points", "points_say", lines);
+    add_says(fields_get(status, "tls"), "certificate", "certificate_says", lines);
+    add_says(fields_get(status, "tls"), "plain links", "plain_says", lines);
+    add_members(status, figures, width, lines);
 }

@@ -1,5 +1,5 @@
 /* Pages about the cluster for a terminal, drawn from the replies of CLUSTER STATUS, SLOTS, MOVES
- * and PLAN. Pure: replies in, text out, in plain ASCII; each line ends with a newline. A reply of
+ * and PLAN. Pure: replies in, text or status_lines.h out, in plain ASCII. A reply of
  * another shape gives a page with gaps, never an error.
  *
  * width: of the terminal; the status leaves out columns, and other tables go on below.
@@ -8,6 +8,7 @@
 
 #include "base/buffer.h"
 #include "cli/cluster_figures.h"
+#include "cli/status_lines.h"
 #include "wire/resp_reply.h"
 
 /* "as n1 sees it" */
@@ -23,10 +24,10 @@ void cluster_page_sort(struct resp_reply *status);
  * stands before a command that the reader is to type ("torc ", or "" at the prompt of torc itself).
  */
 void cluster_page_status(const struct resp_reply *status, const struct cluster_figures *figures,
-                         const char *torc, unsigned width, struct buffer *out);
+                         const char *torc, unsigned width, struct status_lines *lines);
 /* What to do next alone, a line a step. */
 void cluster_page_next(const struct resp_reply *status, const char *torc, unsigned width,
-                       struct buffer *out);
+                       struct status_lines *lines);
 /* Who leads along the ring, and how the replicas are shared out: a bar a node, `|` at its ideal. */
 void cluster_page_ring(const struct resp_reply *status, const struct resp_reply *slots,
                        unsigned width, struct buffer *out);

@@ -11,7 +11,6 @@
 #include "cli/oneshot.h"
 #include "cli/quit_key.h"
 #include "cli/screen.h"
-#include "cli/status_height.h"
 #include "cli/status_numbers.h"
 #include "cli/waiting.h"
 #include "client/fields.h"
@@ -101,7 +100,9 @@ static void append_greeting(const struct resp_reply *status, struct buffer *out)
             buffer_printf(out, "; and %zu more, see status", reasons - 1);
     }
     buffer_append_str(out, "\n");
-    cluster_page_next(status, "", screen_width(), out);
+    STATUS_LINES_AUTO struct status_lines next = {0};
+    cluster_page_next(status, "", screen_width(), &next);
+    status_lines_print(&next, out);
 }
 
 void cluster_run_greet(struct client *client)
@@ -175,15 +176,20 @@ static int fetch_status(const struct args *args, struct client *client, struct f
 }
 
 static void append_cluster(const struct args *args, struct client *client,
-                           struct resp_reply *status, struct buffer *page)
+                           struct resp_reply *status, bool is_ok, struct buffer *page)
 {
     size_t count;
+    STATUS_LINES_AUTO struct status_lines lines = {0};
     BUFFER_AUTO struct buffer torc = {0};
     cluster_page_sort(status);
     struct cluster_figures *figures = cluster_figures_gather(client, status, &count);
     append_torc(args, client, &torc);
-    cluster_page_status(status, figures, (char *)torc.data, screen_width(), page);
+    cluster_page_status(status, figures, (char *)torc.data, screen_width(), &lines);
     free(figures);
+    if (screen_height() > SPARE_LINES && (args->watch || !is_ok))
+        status_lines_fit(&lines, screen_width(), screen_height() - SPARE_LINES, !args->watch, page);
+    else
+        status_lines_print(&lines, page);
 }
 
 static int print_status(const struct args *args, struct client *client, bool first)
@@ -212,14 +218,12 @@ static int print_status(const struct args *args, struct client *client, bool fir
         cluster_ask_print_json(&reply);
         return code;
     }
-    if (alone)
-        buffer_append_slice(&page, resp_reply_text(&reply));
+    if (!alone)
+        append_cluster(args, client, &reply, code == CLI_OK, &page);
+    else if (screen_width() > 0)
+        status_numbers_append_page(resp_reply_text(&reply), &page);
     else
-        append_cluster(args, client, &reply, &page);
-    if (screen_width() > 0)
-        status_numbers_unify(&page);
-    if (!alone && screen_height() > SPARE_LINES && (args->watch || code != CLI_OK))
-        status_height_fit(&page, screen_width(), screen_height() - SPARE_LINES, !args->watch);
+        buffer_append_slice(&page, resp_reply_text(&reply));
     if (!alone && args->watch && !append_moves(client, &page))
         code = CLI_ERROR;
     args->watch ? screen_redraw(&page, first || alone, q_quits) : screen_print(&page);

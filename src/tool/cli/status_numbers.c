@@ -5,10 +5,9 @@
 #include "client/layout.h"
 
 #define DIGITS "0123456789"
-/* The lines that have amounts, and the words that a name follows. */
-#define LABELS                                                                               \
-    "keys clients commands table reads flushes disk memory history limits backup conflicts " \
-    "recovery"
+/* The lines of STATUS that have amounts, and the words that a name follows. */
+#define LABELS \
+    "keys clients commands table reads flushes disk memory history limits backup conflicts"
 #define NAMING "keyspace database node partition"
 
 static bool is_among(struct slice word, const char *list)
@@ -43,23 +42,35 @@ static size_t append_amount(const char *text, struct buffer *out)
     return len;
 }
 
-void status_numbers_unify(struct buffer *page)
+void status_numbers_append(const char *sentence, struct buffer *out)
 {
-    BUFFER_AUTO struct buffer old = *page;
-    struct slice label = {0}, previous = {0};
-    *page = (struct buffer){0};
-    buffer_append_u8(&old, '\0');
-    for (const char *begin = (const char *)old.data, *at = begin; *at != '\0';) {
+    struct slice previous = {0};
+    for (const char *at = sentence; *at != '\0';) {
         struct slice word = slice_make(at, strcspn(at, " (\n"));
-        if ((at == begin || at[-1] == '\n') && *at != ' ')
-            label = word;
-        bool may_count = is_among(label, LABELS) && !is_among(previous, NAMING);
-        size_t len = may_count ? append_amount(at, page) : 0;
+        size_t len = is_among(previous, NAMING) ? 0 : append_amount(at, out);
         if (len == 0) {
             len = word.len > 0 ? word.len : 1;
-            buffer_append(page, at, len);
+            buffer_append(out, at, len);
         }
         previous = word.len > 0 ? word : previous;
         at += len;
+    }
+}
+
+void status_numbers_append_page(struct slice page, struct buffer *out)
+{
+    BUFFER_AUTO struct buffer copy = {0};
+    bool has_amounts = false;
+    buffer_append_slice(&copy, page);
+    buffer_append_u8(&copy, '\0');
+    for (char *rest = (char *)copy.data; rest != NULL;) {
+        const char *line = strsep(&rest, "\n");
+        if (line[0] != ' ')
+            has_amounts = is_among(slice_make(line, strcspn(line, " ")), LABELS);
+        if (has_amounts)
+            status_numbers_append(line, out);
+        else
+            buffer_append_str(out, line);
+        buffer_append_str(out, rest != NULL ? "\n" : "");
     }
 }

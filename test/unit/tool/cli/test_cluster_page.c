@@ -1,6 +1,5 @@
 /* The pages about the cluster, drawn from replies as the server writes them. */
 #include "cli/cluster_page.h"
-#include "cli/status_height.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "base/check.h"
 #include "client/fields.h"
 #include "client/layout.h"
 
@@ -49,6 +49,14 @@ static void expect_page(struct buffer *page, const char *wanted)
     assert_string_equal((char *)page->data, wanted);
 }
 
+static void print_status(const struct resp_reply *status, const struct cluster_figures *figures,
+                         const char *torc, unsigned width, struct buffer *out)
+{
+    STATUS_LINES_AUTO struct status_lines lines = {0};
+    cluster_page_status(status, figures, torc, width, &lines);
+    status_lines_print(&lines, out);
+}
+
 #define MEMBER(name, id, self, address, zone, state, reach, heard, votes, replicas, leads, ideal) \
     "{15 name " name " id " id " myself " self " address " address " zone " zone " state " state  \
     " reach " reach " heard_ms_ago " heard " votes " votes " replicas " replicas " leads " leads  \
@@ -78,7 +86,7 @@ static void test_status(void **state)
     struct resp_reply status = reply_of(status_words);
     cluster_figures_read(slice_str(info), &figures[0]);
     cluster_figures_read(slice_str("torc_version:0.2.0"), &figures[1]);
-    cluster_page_status(&status, figures, "torc ", 0, &page);
+    print_status(&status, figures, "torc ", 0, &page);
     expect_page(
         &page,
         "cluster     c1, epoch 41, as n1 sees it\n"
@@ -97,7 +105,7 @@ static void test_status(void **state)
         "131.7 MiB         -           -            -             -            -       -  -\n");
     buffer_clear(&page);
     figures[2] = figures[0];
-    cluster_page_status(&status, figures, "torc ", 80, &page);
+    print_status(&status, figures, "torc ", 80, &page);
     buffer_append_u8(&page, 0);
     assert_non_null(
         strstr((char *)page.data,
@@ -113,7 +121,7 @@ static void test_no_member(void **state)
     BUFFER_AUTO struct buffer page = {0};
     struct resp_reply status =
         reply_of("{6 cluster 1 epoch 1 self ? health down may_fail [0 members [1 {1 name n2");
-    cluster_page_status(&status, NULL, "torc ", 0, &page);
+    print_status(&status, NULL, "torc ", 0, &page);
     buffer_append_u8(&page, 0);
     assert_non_null(strstr((char *)page.data, "as this node, which is not a member, sees it\n"));
     assert_null(strstr((char *)page.data, "tolerates"));
@@ -131,7 +139,7 @@ static void test_next(void **state)
         "members [3 {3 name n10 reach dead leads 7 {3 name n2 reach alive leads 5 {3 name n1 reach "
         "alive leads 6");
     cluster_page_sort(&status);
-    cluster_page_status(&status, NULL, "torc ", 60, &page);
+    print_status(&status, NULL, "torc ", 60, &page);
     layout_fit(&page, 60, &fit);
     buffer_append_u8(&fit, 0);
     const char *text = (const char *)fit.data;
@@ -177,15 +185,38 @@ static void test_fit(void **state)
                       "a_word_that_is_longer_than_any_line_of_this_narrow_terminal\n");
 }
 
-static void test_warnings_outlast_details(void **state)
+/* Details go first, then healthy nodes, advice and reasons. The name of a node changes no rank. */
+static void test_low_window(void **state)
 {
-    BUFFER_AUTO struct buffer page = {0};
-    buffer_append_str(&page, "health      degraded\nkeys        1\nbackup      none\n"
-                             "at risk     a disk\nrefused     a peer\n");
-    status_height_fit(&page, 80, 4, true);
-    buffer_append_u8(&page, '\0');
-    assert_non_null(strstr((const char *)page.data, "at risk     a disk\nrefused     a peer\n"));
-    assert_null(strstr((const char *)page.data, "backup"));
+    static const char *const order[] = {"backup ", "cluster ", " n1 ", "next ", "at risk ", "two"};
+    STATUS_LINES_AUTO struct status_lines lines = {0};
+    struct resp_reply status =
+        reply_of("{6 health down reasons [2 one two next [1 {1 text look warnings [1 {1 text disk\n"
+                 "backup {1 says none members [2 {3 name n1 state active reach alive\n"
+                 "{3 name alive state active reach dead");
+    cluster_page_status(&status, NULL, "", 80, &lines);
+    size_t gone = 0;
+    for (size_t height = lines.count; height > 0; height--) {
+        BUFFER_AUTO struct buffer page = {0};
+        status_lines_fit(&lines, 80, height, false, &page);
+        buffer_append_u8(&page, '\0');
+        const char *text = (const char *)page.data;
+        assert_true((strstr(text, "more lines") == NULL) == (height == lines.count));
+        assert_non_null(strstr(text, "health      down: one\n"));
+        assert_non_null(strstr(text, "  dead  "));
+        while (gone < ARRAY_SIZE(order) && strstr(text, order[gone]) == NULL)
+            gone++;
+        for (size_t i = 0; i < ARRAY_SIZE(order); i++)
+            assert_true((strstr(text, order[i]) == NULL) == (i < gone));
+    }
+    assert_int_equal(gone, ARRAY_SIZE(order));
+
+    BUFFER_AUTO struct buffer scrolls = {0};
+    status_lines_fit(&lines, 80, 1, true, &scrolls);
+    buffer_append_u8(&scrolls, '\0');
+    for (size_t i = 0; i < ARRAY_SIZE(order); i++)
+        assert_true((strstr((char *)scrolls.data, order[i]) == NULL) == (i < 2));
+    resp_reply_free(&status);
 }
 
 static void test_node_alone_as_json(void **state)
@@ -376,7 +407,7 @@ static void test_other_shapes(void **state)
     for (size_t i = 0; i < sizeof(shapes) / sizeof(shapes[0]); i++) {
         BUFFER_AUTO struct buffer page = {0};
         struct resp_reply reply = reply_of(shapes[i]);
-        cluster_page_status(&reply, NULL, "", 80, &page);
+        print_status(&reply, NULL, "", 80, &page);
         cluster_page_ring(&reply, &reply, 0, &page);
         cluster_page_moves(&reply, 0, 0, &page);
         cluster_page_plan(&reply, "x\x07y", 0, &page);
@@ -413,7 +444,7 @@ int main(void)
         cmocka_unit_test(test_no_member),
         cmocka_unit_test(test_move_that_waits),
         cmocka_unit_test(test_fit),
-        cmocka_unit_test(test_warnings_outlast_details),
+        cmocka_unit_test(test_low_window),
         cmocka_unit_test(test_figures),
         cmocka_unit_test(test_node_alone_as_json),
         cmocka_unit_test(test_ring),
