@@ -62,6 +62,13 @@ static void append_table(const struct resp_reply *listing, unsigned width, struc
     table_print(&t, width, out);
 }
 
+static void append_next(const struct resp_reply *listing, struct buffer *out)
+{
+    buffer_append_str(out, "next        ");
+    layout_clean(out, fields_text(listing, "next"));
+    buffer_append_str(out, "\n");
+}
+
 void cluster_losses_page(const struct resp_reply *listing, unsigned width, struct buffer *out)
 {
     if (fields_count(listing, "nodes") == 0) {
@@ -76,7 +83,27 @@ void cluster_losses_page(const struct resp_reply *listing, unsigned width, struc
         append_table(listing, width, out);
         buffer_append_str(out, "\n");
     }
-    buffer_append_str(out, "next        ");
-    layout_clean(out, fields_text(listing, "next"));
-    buffer_append_str(out, "\n");
+    append_next(listing, out);
+}
+
+void cluster_losses_listing(const struct resp_reply *listing, unsigned width, struct buffer *out)
+{
+    static const char *const heads[] = {"partition", "keyspace", "slots", "was on"};
+    struct table t = {.columns = 4, .numbers = 1, .keep = 1};
+    size_t count = fields_count(listing, "partitions");
+    for (unsigned c = 0; c < t.columns && count > 0; c++)
+        table_text(&t, c, heads[c]);
+    for (size_t i = 0; i < count; i++) {
+        BUFFER_AUTO struct buffer owners = {0};
+        const struct resp_reply *partition = fields_item(listing, "partitions", i);
+        append_names(partition, "owners", &owners);
+        table_number(&t, 0, fields_int(partition, "partition", 0));
+        table_text(&t, 1, fields_text(partition, "keyspace"));
+        table_text(&t, 2, fields_text(partition, "slots"));
+        table_cell(&t, 3, &owners);
+    }
+    table_print(&t, width, out);
+    buffer_printf(out, "%slost        %zu %s\n", count > 0 ? "\n" : "",
+                  COUNTED(count, "partition", "partitions"));
+    append_next(listing, out);
 }

@@ -10,9 +10,9 @@
 #include "cli/args_parse.h"
 #include "cli/docs.h"
 #include "cli/follow.h"
-#include "cli/keyspace_table.h"
 #include "cli/misplaced.h"
 #include "cli/paging.h"
+#include "cli/reply_tables.h"
 #include "cli/screen.h"
 #include "cli/tolerance.h"
 #include "cli/typos.h"
@@ -289,7 +289,7 @@ int oneshot_run(const struct args *args, struct client *client)
     if (oneshot_mode(args) == FORMAT_TTY)
         format_mark_pairs(argc, argv, &reply);
     int code = CLI_OK;
-    if (oneshot_mode(args) != FORMAT_TTY || !keyspace_table_print(client, argc, argv, &reply))
+    if (oneshot_mode(args) != FORMAT_TTY || !reply_tables_print(client, argc, argv, &reply))
         code = oneshot_print(&reply, oneshot_mode(args), !args->no_newline,
                              format_is_page(argc, argv));
     if (code == CLI_OK && reply.type == RESP_REPLY_INTEGER && reply.integer == 0 &&

@@ -16,10 +16,10 @@
 #include "cli/docs.h"
 #include "cli/editor.h"
 #include "cli/follow.h"
-#include "cli/keyspace_table.h"
 #include "cli/misplaced.h"
 #include "cli/offers.h"
 #include "cli/oneshot.h"
+#include "cli/reply_tables.h"
 #include "cli/screen.h"
 #include "cli/tolerance.h"
 #include "cli/typos.h"
@@ -239,7 +239,7 @@ static void run_command(struct repl *r, size_t argc, const struct slice *argv)
         format_mark_pairs(argc, argv, &reply);
     if (!r->terminal && r->client->connection == NULL) /* it was told to stop */
         puts("OK");
-    else if (r->mode != FORMAT_TTY || !keyspace_table_print(r->client, argc, argv, &reply))
+    else if (r->mode != FORMAT_TTY || !reply_tables_print(r->client, argc, argv, &reply))
         print_reply(r, argc, argv, &reply);
     if (r->terminal && !r->transaction)
         typos_explain(r->client, argc, argv, &reply);
