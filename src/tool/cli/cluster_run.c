@@ -146,13 +146,14 @@ static int awaited_code(const struct resp_reply *status, struct slice *ret_reaso
     return code;
 }
 
-/* Whether --wait may see a better outcome later. A wrong password or certificate stays wrong. */
+/* Whether --wait may see a better outcome later. A wrong password or certificate stays wrong, but
+ * an expired certificate may be renewed. */
 static bool may_improve(int st, const struct failure *failure, const struct resp_reply *reply,
                         struct slice *ret_obstacle)
 {
     if (st < 0) {
         *ret_obstacle = slice_str(failure->text);
-        return retry_is_loss(st);
+        return retry_is_loss(st) || secure_is_expired(failure);
     }
     *ret_obstacle = resp_reply_text(reply);
     return reply->type == RESP_REPLY_ERROR ? retry_helps(reply)

@@ -7,6 +7,8 @@ static const char *text(const char *given)
     return given != NULL ? given : "";
 }
 
+#define EXPIRED "certificate has expired" /* as OpenSSL says it */
+
 int secure_load(const struct secure *secure, struct failure *failure,
                 struct tls_context **ret_context)
 {
@@ -68,8 +70,18 @@ int secure_refused(const struct tls *tls, const char *name, struct failure *fail
                            "%s refuses this client (%s). It may ask for a certificate (--cert and "
                            "--key), or for another version of TLS.",
                            name, why);
+    if (strcmp(why, EXPIRED) == 0)
+        return failure_set(failure, ST_PROTOCOL,
+                           "%s can't be trusted: " EXPIRED ". Renew the server's certificate, or "
+                           "its CA; --insecure trusts any server.",
+                           name);
     return failure_set(failure, ST_PROTOCOL,
                        "%s can't be trusted: %s. Its certificate has to be for that name or "
                        "address, and from a CA that --cacert names; --insecure trusts any server.",
                        name, why);
+}
+
+bool secure_is_expired(const struct failure *failure)
+{
+    return failure->status == ST_PROTOCOL && strstr(failure->text, ": " EXPIRED ".") != NULL;
 }

@@ -24,3 +24,5 @@ int secure_create(const struct secure *secure, const char *host, struct failure 
                   struct tls **ret_tls);
 /* Says why tls_handshake() has failed with the server `name`. */
 int secure_refused(const struct tls *tls, const char *name, struct failure *failure);
+/* Whether that reason is the expiry of the server's certificate, which a renewal ends. */
+bool secure_is_expired(const struct failure *failure);

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/fields.h"
+#include "client/retry.h"
 #include "types/rdb_bytes.h"
 
 static const char *advice(const struct resp_reply *error)
@@ -71,10 +72,20 @@ static int connect_verified(struct redis_source *s, struct failure *failure)
     return st;
 }
 
+static int log_in(struct redis_source *s, struct failure *failure)
+{
+    static const char refused[] = "does not let you in";
+    const char *user = s->url.user, *password = s->url.password;
+    if (user[0] != '\0' && password[0] != '\0')
+        return tell(s, refused, 3, (const char *[]){"AUTH", user, password}, failure);
+    if (password[0] != '\0')
+        return tell(s, refused, 2, (const char *[]){"AUTH", password}, failure);
+    return tell(s, refused, 1, (const char *[]){"PING"}, failure);
+}
+
 static int connect_to(struct redis_source *s, const struct address *address,
                       struct failure *failure)
 {
-    static const char refused[] = "does not let you in";
     client_disconnect(&s->client);
     s->client.address = *address;
     snprintf(s->database, sizeof(s->database), "0");
@@ -88,12 +99,12 @@ static int connect_to(struct redis_source *s, const struct address *address,
                            address->port);
     if (st < 0)
         return failure_set(failure, st, "%s can't be reached: %s", s->name, failure->text);
-    const char *user = s->url.user, *password = s->url.password;
-    if (user[0] != '\0' && password[0] != '\0')
-        return tell(s, refused, 3, (const char *[]){"AUTH", user, password}, failure);
-    if (password[0] != '\0')
-        return tell(s, refused, 2, (const char *[]){"AUTH", password}, failure);
-    return tell(s, refused, 1, (const char *[]){"PING"}, failure);
+    st = log_in(s, failure);
+    /* The TLS port of a Redis closes the connection, and that of a proxy may not answer. */
+    if (!s->url.tls && (retry_is_loss(st) || st == ST_PROTOCOL) && s->node_count == 0)
+        return failure_set(failure, st, "%s If that port takes TLS, write rediss://.",
+                           failure->text);
+    return st;
 }
 
 /* ---- Redis Cluster ---- */
