@@ -86,18 +86,22 @@ void cluster_certificate_say(const struct cluster_facts *f, struct buffer *out)
 
 bool cluster_certificate_step(const struct cluster_facts *f, char text[CLUSTER_REASON_BYTES])
 {
-    char span[SPAN_BYTES], others[SPAN_BYTES] = "";
+    char span[SPAN_BYTES], expired[SPAN_BYTES] = "", soon[SPAN_BYTES] = "";
     struct cluster_certificate first = cluster_certificate(f);
     int64_t left_s = first.expires_s - (int64_t)(f->wall_ms / 1000);
     if (first.soon == 0)
         return false;
-    if (first.soon > 1)
-        snprintf(others, sizeof(others), ", and %u more soon", first.soon - 1);
-    snprintf(text, CLUSTER_REASON_BYTES, "renew the certificate of %s%s: it %s%s%s",
+    unsigned named = first.expired > 1 ? first.expired : 1;
+    if (named > 1)
+        snprintf(expired, sizeof(expired), ", as %s %u more", named == 2 ? "has" : "have",
+                 named - 1);
+    if (first.soon > named)
+        snprintf(soon, sizeof(soon), ", and %u more soon", first.soon - named);
+    snprintf(text, CLUSTER_REASON_BYTES, "renew the certificate of %s%s: it %s%s%s%s",
              first.node != 0 ? "node " : "this node",
              first.node != 0 ? cluster_look_name(f->view, first.node) : "",
              left_s <= 0 ? "has expired" : "expires in ",
-             left_s <= 0 ? "" : span_text(left_s, span), others);
+             left_s <= 0 ? "" : span_text(left_s, span), expired, soon);
     return true;
 }
 

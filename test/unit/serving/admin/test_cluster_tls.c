@@ -46,6 +46,10 @@ static void test_first_to_expire(void **state)
     expect_in("STATUS", "\ncertificate that of n2 EXPIRED 10 min ago (2023-11-14)\n");
     set_expiry(0, 0);
     expect_in("STATUS", "certificate of node n2 has expired, as on 1 more node\n");
+    expect_in("STATUS", "n2: it has expired, as has 1 more, and 1 more soon\n");
+    set_expiry(2, -60);
+    expect_in("STATUS", "n2: it has expired, as have 2 more\n");
+    set_expiry(2, 3 * DAY_S + 60);
     fake_reach[2] = CLUSTER_DEAD; /* the first advice addresses the first reason */
     fake_publish();
     expect_in("STATUS", "next        renew the certificate of node n2");
