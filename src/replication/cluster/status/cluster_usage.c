@@ -69,6 +69,7 @@ struct slice cluster_usage_decode(struct slice bytes, struct node_load *load)
 struct sum {
     struct cluster_usage usage; /* total over the replicas that have reported */
     unsigned replicas;          /* number of replicas that have reported */
+    bool moves;
 };
 
 static unsigned partitions_of(const struct ring_map *map, const struct cluster_keyspace *k)
@@ -77,14 +78,14 @@ static unsigned partitions_of(const struct ring_map *map, const struct cluster_k
 }
 
 static void add_node(const struct cluster_facts *f, const struct cluster_keyspace *k, uint64_t node,
-                     struct sum *sum)
+                     bool takes_old, struct sum *sum)
 {
     const struct ring_map *map = cluster_state_map(f->view->state);
     unsigned first = k->home != SLOT_NO_HOME ? slot_home_partition(k->home) : 0, owned = 0;
     for (unsigned i = 0; i < partitions_of(map, k); i++) {
         const struct ring_row *row = ring_map_row(map, k->layer, first + i);
         owned += row != NULL && ring_set_has_node(&row->owners, node);
-        sum->usage.estimated |=
+        sum->moves |=
             row != NULL &&
             ring_set_has_node(&row->other, node) != ring_set_has_node(&row->owners, node) &&
             row->stage != RING_SETTLED;
@@ -93,9 +94,13 @@ static void add_node(const struct cluster_facts *f, const struct cluster_keyspac
         return;
     const struct node_load *load = cluster_load_of(f, node);
     if (load == NULL || !get(&load->has_usage) || !cluster_look_live(f->view, node)) {
+        struct cluster_facts timeless = *f;
+        timeless.now_us = 0; /* so that no report has expired */
+        load = takes_old ? cluster_load_of(&timeless, node) : NULL;
         sum->usage.estimated |= k->home == SLOT_NO_HOME;
-        return;
     }
+    if (load == NULL || !get(&load->has_usage))
+        return;
     const struct node_usage *u = &load->usage[k->place];
     sum->replicas += owned;
     if (get(&u->incarnation) != k->incarnation) /* the keyspace was empty, or was flushed since */
@@ -110,21 +115,31 @@ static uint64_t scale(uint64_t value, unsigned partitions, unsigned replicas)
     return (uint64_t)((double)value * partitions / replicas + 0.5);
 }
 
-struct cluster_usage cluster_usage(const struct cluster_facts *f, const struct cluster_keyspace *k)
+static struct sum add_nodes(const struct cluster_facts *f, const struct cluster_keyspace *k,
+                            bool takes_old)
 {
     const struct ring_map *map = cluster_state_map(f->view->state);
-    unsigned count, partitions = partitions_of(map, k);
+    unsigned count;
     const struct ring_member *members = ring_map_members(map, &count);
     struct sum sum = {0};
-    add_node(f, k, f->view->self, &sum);
-    bool whole = sum.replicas == partitions;
+    add_node(f, k, f->view->self, takes_old, &sum);
+    bool whole = sum.replicas == partitions_of(map, k);
     for (unsigned i = 0; i < count && !whole; i++)
         if (members[i].id != f->view->self)
-            add_node(f, k, members[i].id, &sum);
+            add_node(f, k, members[i].id, takes_old, &sum);
+    return sum;
+}
+
+struct cluster_usage cluster_usage(const struct cluster_facts *f, const struct cluster_keyspace *k)
+{
+    unsigned partitions = partitions_of(cluster_state_map(f->view->state), k);
+    struct sum sum = add_nodes(f, k, false);
+    if (sum.usage.estimated && !sum.moves && k->home == SLOT_NO_HOME)
+        sum = add_nodes(f, k, true);
     if (sum.replicas == 0)
         return (struct cluster_usage){0};
     return (struct cluster_usage){.known = true,
-                                  .estimated = sum.usage.estimated,
+                                  .estimated = sum.usage.estimated || sum.moves,
                                   .keys = scale(sum.usage.keys, partitions, sum.replicas),
                                   .bytes = scale(sum.usage.bytes, partitions, sum.replicas)};
 }

@@ -16,7 +16,10 @@ struct cluster_usage {
 };
 
 /* A node with all of the keyspace's partitions uses its own numbers. Any other adds up the reports
- * of the live members, and scales the sum by the number of replicas that these members hold. */
+ * of the members, and scales the sum by the number of replicas that these members hold.
+ *
+ * A member that is down counts with its last report, since hash tags can put most keys into a few
+ * partitions. So its share of later changes is missing. It is left out while partitions move. */
 struct cluster_usage cluster_usage(const struct cluster_facts *f, const struct cluster_keyspace *k);
 
 void cluster_usage_store(struct node_load *load, unsigned place, struct node_usage usage);

@@ -269,7 +269,14 @@ static void test_usage(void **state)
     set_reach(3, CLUSTER_DEAD);
     u = usage_of(keyspace_zero());
     assert_true(u.estimated);
-    assert_in_range(u.keys, all * 8 / 10, all * 12 / 10);
+    assert_int_equal(u.keys, all);
+    node->node->loads[3].told_us = 0; /* it has never reported to this node */
+    assert_in_range(usage_of(keyspace_zero()).keys, all * 8 / 10, all * 12 / 10);
+    for (unsigned p = 0; p < FAKE_PARTITIONS; p++) { /* a hash tag puts all keys into one */
+        for (unsigned m = 0; m < 4; m++)
+            report(m, owns(m, p) ? 3200 : 0);
+        assert_int_equal(usage_of(keyspace_zero()).keys, 3200);
+    }
 
     struct cluster_keyspace k = keyspace_zero();
     unsigned home = 0;
