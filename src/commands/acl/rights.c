@@ -132,7 +132,7 @@ static bool is_within(const struct command *cmd, const struct slice *argv, int a
     }
 }
 
-static bool lists_keys(const struct command *cmd)
+bool rights_lists_keys(const struct command *cmd)
 {
     return cmd->does == DO_scan || cmd->does == DO_keys || cmd->does == DO_list ||
            cmd->does == DO_prefix || cmd->does == DO_range;
@@ -156,7 +156,7 @@ static uint8_t whole_access(const struct command *cmd, const struct slice *argv,
                             int *ret_key)
 {
     *ret_key = 0;
-    if (lists_keys(cmd))
+    if (rights_lists_keys(cmd))
         return COMMAND_READS;
     switch (cmd->does) {
     case DO_randomkey:
@@ -380,7 +380,8 @@ static bool reads_keys(const struct command *cmd)
     case DO_psubscribe:
         return true;
     default:
-        return lists_keys(cmd) || ((cmd->key_access[0] | cmd->key_access[1]) & COMMAND_READS) != 0;
+        return rights_lists_keys(cmd) ||
+               ((cmd->key_access[0] | cmd->key_access[1]) & COMMAND_READS) != 0;
     }
 }
 

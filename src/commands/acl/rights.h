@@ -27,6 +27,9 @@ enum rights {
 enum rights rights_check(const struct user *u, const struct command *cmd, const struct slice *argv,
                          int argc, int *ret_arg);
 
+/* Whether it is one of the commands that may stay within a pattern. */
+bool rights_lists_keys(const struct command *cmd);
+
 /* Whether the command is allowed by a rule set that names it (+etcd, +etcd|read) or its only key
  * (~store). A category with a wildcard is not enough. */
 bool rights_by_name(const struct user *u, const struct command *cmd, const struct slice *argv,

@@ -159,11 +159,12 @@ bool permit_command(struct session *s, const struct command *cmd, const struct s
         }
         snprintf(error, PERMIT_TEXT_BYTES,
                  "NOPERM '%s' reaches keys that this user has no permissions to access: it needs "
-                 "~*, or %s",
+                 "~*%s",
                  cmd->name,
-                 cmd->does == DO_monitor
-                     ? "%R~*"
-                     : "has to stay within one pattern, as SCAN 0 MATCH app:* does in ~app:*");
+                 cmd->does == DO_monitor ? ", or %R~*"
+                 : rights_lists_keys(cmd)
+                     ? ", or has to stay within one pattern, as SCAN 0 MATCH app:* does in ~app:*"
+                     : "");
         break;
     }
     if (rights != RIGHTS_NO_WHOLE && settings_redis_74(s->front->settings))

@@ -112,6 +112,10 @@ static void test_rights(void **state)
     ask(client, "ACL SETUSER u on nopass ~app:* +@all");
     fake_expect(monitor, "RESET\r\nAUTH u x\r\n", "+RESET\r\n+OK\r\n");
     assert_true(contains(ask(monitor, "MONITOR"), "-NOPERM 'monitor' reaches keys"));
+    assert_true(contains(ask(monitor, "MONITOR"), "it needs ~*, or %R~*\r\n"));
+    assert_true(contains(ask(monitor, "KEYS *"), "it needs ~*, or has to stay within one pattern"));
+    assert_true(contains(ask(monitor, "KEYSPACE ALTER 0 TTL 5"), "it needs ~*\r\n"));
+    assert_true(contains(ask(monitor, "FLUSHDB"), "it needs ~*\r\n"));
     ask(client, "ACL SETUSER u %R~* -@admin");
     assert_true(contains(ask(monitor, "MONITOR"), "-NOPERM"));
     ask(client, "ACL SETUSER u +monitor");
