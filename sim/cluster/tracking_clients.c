@@ -3,6 +3,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "command/client_id.h"
+#include "command/front_state.h"
 #include "sim/node/cluster_conn.h"
 
 #define CLIENTS    6
@@ -36,11 +38,19 @@ struct step { /* a command that waits for its reply */
     uint32_t value, values; /* that it writes: the first, and how many */
 };
 
+struct receiver { /* a second connection, which gets the invalidations */
+    struct cluster_conn conn;
+    struct world_event event;
+    uint64_t id; /* 0: not known yet */
+    uint64_t sent_us, sent_before_us;
+};
+
 struct client {
     struct tracking_clients *of;
     unsigned id;
     struct cluster_conn conn;
     struct world_event event;
+    struct receiver receiver;
     struct step steps[12];
     unsigned sent, answered;
     uint64_t sent_us, sent_before_us; /* of this pipeline, and of the one before */
@@ -54,7 +64,7 @@ struct tracking_clients {
     struct cluster_sim *sim;
     struct prng random;
     unsigned nodes, table_keys;
-    bool ttls;
+    bool ttls, redirects;
     struct client clients[CLIENTS];
     struct value *values; /* by number, from 1 */
     uint32_t last_value;
@@ -96,8 +106,8 @@ static void note_replaced(struct tracking_clients *c, unsigned key, uint64_t sen
             lower(&a->cache[key].outdated_us, now_us(c));
 }
 
-/* A paused node can tell nothing. This one has ended a turn since a->sent_before_us. */
-static void check_cache(struct client *a)
+/* A paused node can tell nothing. This one has ended a turn since sent_before_us. */
+static void check_cache(struct client *a, uint64_t sent_before_us)
 {
     for (unsigned key = 0; key < KEYS; key++) {
         struct entry *e = &a->cache[key];
@@ -106,11 +116,11 @@ static void check_cache(struct client *a)
         if (e->value != 0)
             lower(&e->outdated_us, a->of->values[e->value].outdated_us);
         uint64_t since_us = e->outdated_us > e->cached_us ? e->outdated_us : e->cached_us;
-        if (a->sent_before_us > since_us + STALE_US)
+        if (sent_before_us > since_us + STALE_US)
             world_fail(a->of->sim->world, "cache",
                        "client %u has k%u = %u since %" PRIu64 " us, outdated at %" PRIu64, a->id,
                        key, e->value, e->cached_us, e->outdated_us);
-        if (a->sent_before_us > e->cached_us + KEPT_US && e->cached_us > a->kept_us)
+        if (sent_before_us > e->cached_us + KEPT_US && e->cached_us > a->kept_us)
             a->kept_us = e->cached_us;
     }
 }
@@ -125,8 +135,9 @@ static void think(struct client *a)
 
 static void take_invalidation(struct client *a, const struct resp_reply *keys)
 {
+    const struct cluster_conn *conn = a->of->redirects ? &a->receiver.conn : &a->conn;
     world_mark(a->of->sim->world, keys->count == 0 ? "cache_emptied" : "key_invalidated");
-    world_note(a->of->sim->world, process_id(a->conn.host->p), "client %u drops %s", a->id,
+    world_note(a->of->sim->world, process_id(conn->host->p), "client %u drops %s", a->id,
                keys->count == 0 ? "all" : (const char *)keys->items[0].data);
     if (keys->type == RESP_REPLY_NIL)
         memset(a->cache, 0, sizeof(a->cache));
@@ -159,7 +170,8 @@ static void on_reply(void *ctx, const struct resp_reply *r)
 {
     struct client *a = ctx;
     if (r->type == RESP_REPLY_PUSH) {
-        take_invalidation(a, &r->items[1]);
+        if (!a->of->redirects) /* else it is tracking-redir-broken */
+            take_invalidation(a, &r->items[1]);
         return;
     }
     const struct step *step = &a->steps[a->answered++];
@@ -174,7 +186,8 @@ static void on_reply(void *ctx, const struct resp_reply *r)
             take_write(a, step->value + i);
     }
     if (a->answered == a->sent) {
-        check_cache(a);
+        if (!a->of->redirects)
+            check_cache(a, a->sent_before_us);
         think(a);
     }
 }
@@ -182,9 +195,39 @@ static void on_reply(void *ctx, const struct resp_reply *r)
 static void on_lost(void *ctx)
 {
     struct client *a = ctx;
-    memset(a->cache, 0, sizeof(a->cache));
+    if (a->receiver.conn.host == NULL)
+        memset(a->cache, 0, sizeof(a->cache));
     a->tracks = a->in_multi = false;
     think(a);
+}
+
+static void receiver_think(struct client *a)
+{
+    world_after(a->of->sim->world, &a->receiver.event, 1 + draw(a->of, THINK_US));
+}
+
+static void on_receiver_reply(void *ctx, const struct resp_reply *r)
+{
+    struct client *a = ctx;
+    if (r->type == RESP_REPLY_PUSH) {
+        take_invalidation(a, &r->items[1]);
+    } else if (r->type != RESP_REPLY_MAP) { /* that of HELLO */
+        if (r->type == RESP_REPLY_INTEGER)
+            a->receiver.id = (uint64_t)r->integer;
+        check_cache(a, a->receiver.sent_before_us);
+        receiver_think(a);
+    }
+}
+
+static void on_receiver_lost(void *ctx)
+{
+    struct client *a = ctx;
+    a->receiver.id = 0;
+    cluster_conn_close(&a->conn);
+    world_cancel(a->of->sim->world, &a->event);
+    world_cancel(a->of->sim->world, &a->receiver.event);
+    on_lost(a);
+    receiver_think(a);
 }
 
 /* --- requests --- */
@@ -271,7 +314,12 @@ static void ask(struct client *a)
     unsigned key = draw(c, 4) == 0 ? draw(c, KEYS) : c->focus;
     if (!a->tracks) {
         SEND(a, other, "HELLO 3");
-        SEND(a, (struct step){.kind = STEP_TRACK}, "CLIENT TRACKING ON %s", modes[a->id]);
+        const struct step step = {.kind = STEP_TRACK};
+        if (c->redirects)
+            SEND(a, step, "CLIENT TRACKING ON REDIRECT %" PRIu64 " %s", a->receiver.id,
+                 modes[a->id]);
+        else
+            SEND(a, step, "CLIENT TRACKING ON %s", modes[a->id]);
     } else if (a->in_multi) {
         SEND(a, ((struct step){.kind = STEP_READ, .key = a->queued_key}), "EXEC");
         a->in_multi = false;
@@ -288,21 +336,31 @@ static void ask(struct client *a)
     }
 }
 
-static bool open_conn(struct client *a)
+static void act_as_one_redis(struct tracking_clients *c, struct cluster_host *h)
 {
-    struct tracking_clients *c = a->of;
+    uint64_t *next_id = &h->parts[0].front->group->next_client_id;
+    h->settings->redis_mode = REDIS_MODE_STANDALONE;
+    if (*next_id < CLIENT_ID_MARK)
+        *next_id = client_id_first(h->shard->view->self, draw(c, UINT32_MAX));
+}
+
+static bool open_conn(struct tracking_clients *c, struct cluster_conn *conn)
+{
     struct cluster_host *h = cluster_sim_host(c->sim, 1 + draw(c, c->nodes));
     if (h == NULL || (c->nodes > 1 && !cluster_view_clustered(h->shard->view)))
         return false;
     h->settings->tracking_table_max_keys = c->table_keys;
-    cluster_conn_open(&a->conn, h, draw(c, h->shards));
+    if (c->redirects)
+        act_as_one_redis(c, h);
+    cluster_conn_open(conn, h, draw(c, h->shards));
     return true;
 }
 
 static void on_event(struct world_event *event)
 {
     struct client *a = container_of(event, struct client, event);
-    if (a->conn.host == NULL && !open_conn(a)) {
+    if ((a->of->redirects && a->receiver.id == 0) ||
+        (a->conn.host == NULL && !open_conn(a->of, &a->conn))) {
         think(a);
         return;
     }
@@ -311,23 +369,44 @@ static void on_event(struct world_event *event)
     ask(a);
 }
 
+static void on_receiver_event(struct world_event *event)
+{
+    struct client *a = container_of(event, struct client, receiver.event);
+    struct receiver *r = &a->receiver;
+    if (r->conn.host == NULL && !open_conn(a->of, &r->conn)) {
+        receiver_think(a);
+        return;
+    }
+    r->sent_before_us = r->sent_us;
+    r->sent_us = now_us(a->of);
+    cluster_conn_send(&r->conn, slice_str(r->id == 0 ? "HELLO 3\r\nCLIENT ID\r\n" : "PING\r\n"));
+}
+
 /* --- the run --- */
 
-struct tracking_clients *tracking_clients_new(struct cluster_sim *s, unsigned nodes, bool ttls)
+struct tracking_clients *tracking_clients_new(struct cluster_sim *s, unsigned nodes, bool ttls,
+                                              bool redirects)
 {
+    static const struct cluster_conn_ops receiver_ops = {.reply = on_receiver_reply,
+                                                         .lost = on_receiver_lost};
     static const struct cluster_conn_ops ops = {.reply = on_reply, .lost = on_lost};
     struct tracking_clients *c = mem_zalloc(sizeof(*c));
     c->sim = s;
     c->random = world_prng(s->world, "tracking clients", 0);
     c->nodes = nodes;
     c->ttls = ttls;
+    c->redirects = redirects;
     c->table_keys = draw(c, 4) == 0 ? KEYS - 8 : 0;
     c->values = mem_zalloc(sizeof(*c->values));
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct client *a = &c->clients[i];
         *a = (struct client){
             .of = c, .id = i, .conn = {.ops = &ops, .ctx = a}, .event.fire = on_event};
+        a->receiver = (struct receiver){.conn = {.ops = &receiver_ops, .ctx = a},
+                                        .event.fire = on_receiver_event};
         think(a);
+        if (redirects)
+            receiver_think(a);
     }
     return c;
 }
@@ -337,6 +416,8 @@ void tracking_clients_free(struct tracking_clients *c)
     for (unsigned i = 0; i < CLIENTS; i++) {
         cluster_conn_close(&c->clients[i].conn);
         world_cancel(c->sim->world, &c->clients[i].event);
+        cluster_conn_close(&c->clients[i].receiver.conn);
+        world_cancel(c->sim->world, &c->clients[i].receiver.event);
     }
     free(c->values);
     free(c);

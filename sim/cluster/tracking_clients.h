@@ -13,8 +13,11 @@
 
 struct tracking_clients;
 
-/* ttls: some writes have a TTL, so no fault may keep a log's time from advancing. */
-struct tracking_clients *tracking_clients_new(struct cluster_sim *s, unsigned nodes, bool ttls);
+/* ttls: some writes have a TTL, so no fault may keep a log's time from advancing.
+ * redirects: each client has a second connection at any node, which gets its invalidations. It
+ * keeps its cache until it loses that one, and the checker asks only that one's node to answer. */
+struct tracking_clients *tracking_clients_new(struct cluster_sim *s, unsigned nodes, bool ttls,
+                                              bool redirects);
 void tracking_clients_free(struct tracking_clients *c);
 
 /* For so long, the clients of all nodes but `except` write random keys. Then all only ping until a

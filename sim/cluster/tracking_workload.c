@@ -74,6 +74,8 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
     r->nodes = prng_below(&random, 4) == 0 ? 1 : NODES;
     r->ttls = prng_below(&random, 2) == 0;
     r->random = world_prng(w, "tracking cuts", 0);
+    struct prng redirecting = world_prng(w, "tracking redirects", 0);
+    bool redirects = r->nodes > 1 && prng_below(&redirecting, 3) == 0;
     uint64_t trouble = r->nodes > 1 ? prng_below(&r->random, 4) : 0;
     if (trouble == 1)
         rates.loss_permille = 10;
@@ -91,8 +93,8 @@ static void *create(struct world *w, struct net **ret_net, struct process ***ret
                                   .sync_always = true, /* else a crash brings old values back */
                                   .ctx = r};
     world_trace(w, 0, "tracking", {"nodes", r->nodes}, {"shards", r->sim.shards}, {"ttls", r->ttls},
-                {"trouble", trouble});
-    r->clients = tracking_clients_new(&r->sim, r->nodes, r->ttls);
+                {"trouble", trouble}, {"redirects", redirects});
+    r->clients = tracking_clients_new(&r->sim, r->nodes, r->ttls, redirects);
     cluster_sim_begin(&r->sim);
     for (unsigned i = 0; i < r->nodes; i++) {
         struct process_options options = {.id = i + 1,

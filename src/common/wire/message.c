@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/check.h"
+#include "base/codec.h"
 #include "base/hash.h"
 #include "base/reader.h"
 #include "base/status.h"
@@ -366,6 +367,16 @@ static enum wire_refusal check_track_change(const struct raft_message *m)
 static enum wire_refusal check_track_report(const struct raft_message *m)
 {
     return FINE; /* route/nodes/tracking_nodes.c reads the partitions */
+}
+
+static enum wire_refusal check_track_redirect(const struct raft_message *m)
+{
+    const struct message_track_redirect *r = &m->track_redirect;
+    bool sane = r->step <= REDIRECT_STEP_GONE && r->sender != 0 && r->receiver != 0;
+    struct slice rest = r->body, keys;
+    while (r->step == REDIRECT_STEP_KEYS && sane && rest.len > 0)
+        sane = take_sized(&rest, &keys);
+    return sane ? FINE : WIRE_REFUSED_VALUE;
 }
 
 static enum wire_refusal check_script_ask(const struct raft_message *m)

@@ -60,6 +60,19 @@ enum repair_step {
     REPAIR_REFUSED = 6, /* they will not */
 };
 
+enum redirect_step { /* command/tracking/redirect.h */
+                     REDIRECT_STEP_SEEK,
+                     REDIRECT_STEP_SEEK_ANY, /* for a user with all permissions */
+                     REDIRECT_STEP_FOUND,
+                     REDIRECT_STEP_DENIED,
+                     REDIRECT_STEP_ABSENT,
+                     REDIRECT_STEP_KEYS,
+                     REDIRECT_STEP_BROKEN,
+                     REDIRECT_STEP_POLL,
+                     REDIRECT_STEP_ALIVE,
+                     REDIRECT_STEP_GONE,
+};
+
 enum script_ask { /* route/nodes/script_nodes.h */
                   SCRIPT_ASK_TEXT = 1,
                   SCRIPT_ASK_KNOWN = 2,

@@ -9,12 +9,16 @@
 #include "command/admin.h"
 #include "command/admit.h"
 #include "command/tracking/tracker.h"
+#include "command/tracking/tracking.h"
 #include "node/shares.h"
 #include "wire/version.h"
 
 #define SWITCH_TEXT \
     " before disabling tracking for this client, and then re-enabling it with a different mode."
 #define NO_RECEIVER_TEXT "ERR The client ID you want redirect to does not exist"
+#define NOT_HERE_TEXT \
+    NO_RECEIVER_TEXT " at this node: connect both clients to the same node, or use RESP3"
+#define NOT_OWN_TEXT     "NOPERM this user may redirect only to its own connections"
 #define QUOTED_BYTES_MAX 256 /* of a prefix in an error */
 
 struct arguments {
@@ -115,26 +119,48 @@ static bool hold_node(struct call *c)
     return false;
 }
 
+static bool redirects_to_other_nodes(const struct call *c)
+{
+    return call_clustered(c) && settings_one_redis(call_settings(c));
+}
+
+/* For a receiver that this node does not have. */
+static bool was_found_elsewhere(struct call *c)
+{
+    if (!redirects_to_other_nodes(c))
+        return refuse(c, call_clustered(c) ? NOT_HERE_TEXT : NO_RECEIVER_TEXT);
+    const struct redirect_seek *seek = &c->session->tracker->seek;
+    const struct cluster_member *member = cluster_state_member(c->shard->view->state, seek->node);
+    if (seek->verdict == REDIRECT_FOUND)
+        return true;
+    if (seek->verdict == REDIRECT_DENIED)
+        return refuse(c, NOT_OWN_TEXT);
+    if (seek->verdict == REDIRECT_ABSENT || member == NULL)
+        return refuse(c, NO_RECEIVER_TEXT);
+    if (seek->verdict == REDIRECT_OLDER)
+        reply_error(c, NOT_HERE_TEXT ". Its node %s runs an older version: upgrade it",
+                    member->name);
+    else
+        reply_error(c, "TRYAGAIN node %s has the client to redirect to, and did not answer",
+                    member->name);
+    return false;
+}
+
+/* Leaves *ret_receiver as it is if another node has the client. */
 static bool find_receiver(struct call *c, uint64_t id, struct session **ret_receiver)
 {
-    for (unsigned i = 0; i < c->node->shards; i++) {
-        list_foreach (node, &call_front(c, i)->sessions) {
-            struct session *s = list_entry(node, struct session, link);
-            if (s->id != id || s->closing || s->internal || s->of_etcd_port)
-                continue;
-            if (call_clustered(c) && id < c->front->group->member_client_id)
-                return refuse(c, "ERR that client ID is from before this node joined its cluster, "
-                                 "so it may mean another node's client: reconnect the client");
-            if (!c->session->user->unrestricted &&
-                strcmp(s->user->name, c->session->user->name) != 0)
-                return refuse(c, "NOPERM this user may redirect only to its own connections");
-            *ret_receiver = s;
-            return true;
-        }
-    }
-    return refuse(c, call_clustered(c) ? NO_RECEIVER_TEXT
-                         " at this node: connect both clients to the same node, or use RESP3"
-                                       : NO_RECEIVER_TEXT);
+    struct session *s = NULL;
+    for (unsigned i = 0; s == NULL && i < c->node->shards; i++)
+        s = tracking_receiver(call_front(c, i), id);
+    if (s == NULL)
+        return was_found_elsewhere(c);
+    if (call_clustered(c) && id < c->front->group->member_client_id)
+        return refuse(c, "ERR that client ID is from before this node joined its cluster, "
+                         "so it may mean another node's client: reconnect the client");
+    if (!c->session->user->unrestricted && strcmp(s->user->name, c->session->user->name) != 0)
+        return refuse(c, NOT_OWN_TEXT);
+    *ret_receiver = s;
+    return true;
 }
 
 static int shown_len(struct slice prefix)
@@ -175,6 +201,8 @@ static void turn_on(struct call *c, const struct arguments *a)
     if (!options_agree(c, a) || !is_available(c, a->options.bcast))
         return;
     c->parked = a->options.bcast && tracker_waits(c->session);
+    if (!c->parked && a->options.redirect != 0 && redirects_to_other_nodes(c))
+        c->parked = redirect_seek(c->session, a->options.redirect) == REDIRECT_WAITING;
     if (c->parked || !hold_node(c))
         return;
     if ((a->options.redirect == 0 || find_receiver(c, a->options.redirect, &receiver)) &&
@@ -195,6 +223,8 @@ void cmd_client_tracking(struct call *c)
         return;
     if (a.options.on) {
         turn_on(c, &a);
+        if (!c->parked && c->status != ST_AGAIN)
+            redirect_seek_end(c->session);
     } else {
         tracker_stop(c->session);
         reply_ok(c);

@@ -18,7 +18,7 @@
 
 /* --- options --- */
 
-static struct tracker *tracker_of(struct session *s)
+struct tracker *tracker_of(struct session *s)
 {
     if (s->tracker == NULL) {
         struct tracker *t = s->tracker = mem_zalloc(sizeof(*t));
@@ -56,6 +56,7 @@ static void set_options(struct tracker *t, struct tracker_options options, struc
     t->options = options;
     t->own.count = 0;
     t->redirect_broken = t->queued_broken = false;
+    t->redirect_node = t->redirect_sent_us = 0;
     s->caller.reader = s->caller.writer = 0;
     permit_choose_path(s);
 }
@@ -71,6 +72,10 @@ void tracker_start(struct session *s, struct tracker_options options, struct pre
     if (receiver != NULL) {
         tracker_of(receiver)->receives = true;
         t->redirect_shard = receiver->shard->id;
+    } else if (options.redirect != 0) {
+        CHECK(t->seek.receiver == options.redirect && t->seek.verdict == REDIRECT_FOUND);
+        t->redirect_node = t->seek.node;
+        t->redirect_shard = t->seek.shard;
     }
 }
 
@@ -103,6 +108,7 @@ void tracker_free(struct session *s)
 /* BCAST is silent about keys that the user may not read, but the client may have cached them. */
 void tracker_user_changed(struct session *s)
 {
+    redirect_seek_end(s);
     if (tracker_options(s).bcast && !s->user->unrestricted)
         tracker_invalidate_all(s->tracker);
 }

@@ -9,6 +9,7 @@
 #include "command/session_state.h"
 #include "command/tracking/own_writes.h"
 #include "command/tracking/prefixes.h"
+#include "command/tracking/redirect.h"
 
 struct tracker_options {
     bool on, bcast, optin, optout, noloop;
@@ -23,6 +24,12 @@ struct tracker {
     unsigned redirect_shard;
     bool redirect_broken;
     bool receives; /* it is or was the target of a REDIRECT */
+
+    /* redirect.h's */
+    struct redirect_seek seek;
+    uint64_t redirect_node;     /* 0: this one */
+    uint64_t redirect_sequence; /* counts its messages to other nodes */
+    uint64_t redirect_sent_us;  /* of the first one since the last poll; 0: none */
 
     bool caching;     /* CLIENT CACHING was sent for the next command or transaction */
     bool caching_now; /* and for the current one */
@@ -58,7 +65,8 @@ static inline int64_t tracker_redirect_shown(const struct session *s)
  * parked until they have answered; the command is then executed again. */
 bool tracker_waits(struct session *s);
 /* Starts tracking or changes the options, with all shards held. `receiver` is the client of
- * options.redirect, or NULL. Takes over `prefixes`. */
+ * options.redirect; NULL if there is none, or redirect_seek() has found it. Takes over `prefixes`.
+ */
 void tracker_start(struct session *s, struct tracker_options options, struct prefixes prefixes,
                    struct session *receiver);
 /* These three accept a session without a tracker. */

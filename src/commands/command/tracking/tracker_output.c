@@ -27,7 +27,6 @@
 #define PUSH_HEAD    ">2\r\n$10\r\ninvalidate\r\n"
 #define MESSAGE_HEAD "*3\r\n$7\r\nmessage\r\n$20\r\n" CHANNEL "\r\n"
 #define BROKEN_HEAD  ">2\r\n$21\r\ntracking-redir-broken\r\n"
-#define ALL_KEYS     slice_make("\0\0\0\0", 4) /* a message without keys */
 
 static void set_busy(struct tracker *t)
 {
@@ -96,17 +95,29 @@ void tracker_queue_all(struct tracker *t)
     queue(t, ALL_KEYS);
 }
 
+bool tracker_deliver(struct tracking *g, uint64_t receiver, uint64_t dbs, struct slice messages)
+{
+    struct tracker *t = map64_get(g->trackers, receiver);
+    if (t == NULL || !listens(t->session))
+        return false;
+    queue(t, hears_all(t, dbs) ? messages : ALL_KEYS);
+    return true;
+}
+
+void tracker_break(struct tracker *t)
+{
+    t->redirect_broken = t->queued_broken = true;
+    t->redirect_sent_us = 0;
+    set_busy(t);
+}
+
 void tracker_take_mail(struct tracking *g, const struct mail *mail)
 {
-    struct tracker *t = map64_get(g->trackers, mail->to);
     if (mail->kind == MAIL_BROKEN) {
-        if (t != NULL && t->options.redirect == mail->from) {
-            t->redirect_broken = t->queued_broken = true;
-            set_busy(t);
-        }
-    } else if (t != NULL && listens(t->session)) {
-        queue(t, hears_all(t, mail->dbs) ? mail->bytes : ALL_KEYS);
-    } else {
+        struct tracker *t = map64_get(g->trackers, mail->to);
+        if (t != NULL && t->options.redirect == mail->from)
+            tracker_break(t);
+    } else if (!tracker_deliver(g, mail->to, mail->dbs, mail->bytes)) {
         tracking_mail(g->front, mail->from_shard,
                       (struct mail){.kind = MAIL_BROKEN, .from = mail->to, .to = mail->from});
     }
@@ -198,7 +209,9 @@ static void send_messages(struct tracker *t, struct slice messages)
                               .to = t->options.redirect,
                               .dbs = t->dbs,
                               .bytes = messages};
-    if (mail.to != 0)
+    if (mail.to != 0 && t->redirect_node != 0)
+        redirect_send(t, messages);
+    else if (mail.to != 0)
         tracking_mail(s->front, t->redirect_shard, mail);
     else if (s->reply.version == 3)
         queue(t, messages);

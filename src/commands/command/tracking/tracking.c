@@ -11,7 +11,6 @@
 
 #define KEYS_BYTES_MAX (UINT64_C(128) << 20) /* of all shards, with a given limit of keys */
 #define KEYS_PER_TURN  2048                  /* that are trimmed, and that are freed */
-#define OVERDUE_US     500000 /* while a leader is silent, caches are emptied so often */
 #define SOON_US        1000
 
 /* --- invalidating --- */
@@ -161,7 +160,7 @@ static void follow_leaders(struct tracking *g)
 {
     const struct front *f = g->front;
     uint64_t now_us = f->shard->now_us;
-    if (!cluster_view_clustered(f->shard->view) || now_us < g->overdue_us + OVERDUE_US ||
+    if (!cluster_view_clustered(f->shard->view) || now_us < g->overdue_us + TRACKING_OVERDUE_US ||
         now_us < __atomic_load_n(&f->group->tracking.sure_until_us, __ATOMIC_ACQUIRE) ||
         PLANTED(tracking_trusts_silence))
         return;
@@ -234,6 +233,8 @@ static void read_inbox(struct tracking *g)
         next = m->next;
         if (m->kind == MAIL_CHANGE)
             invalidate(g, m);
+        else if (m->kind == MAIL_SEEK)
+            redirect_take_mail(g, m);
         else if (m->kind == MAIL_NODES)
             g->front->group->relay->tracking->mail(g->front, m->from, m->bytes);
         else
@@ -281,6 +282,7 @@ void tracking_create(struct front *f)
     struct tracking *g = f->tracking = mem_zalloc(sizeof(*g));
     g->front = f;
     g->trackers = map64_create(f->node->hash_seed);
+    g->links = map64_create(f->node->hash_seed);
     g->spaces_version = UINT64_MAX;
     g->timer.fire = on_timer;
     g->bell.run = on_bell;
@@ -298,6 +300,7 @@ void tracking_free(struct front *f)
     for (struct mail *m; (m = g->inbox) != NULL; free(m))
         g->inbox = m->next;
     tracked_keys_done(&g->keys);
+    redirect_free(g);
     map64_free(g->trackers);
     free(g);
 }
@@ -318,6 +321,7 @@ void tracking_turn_end(struct front *f)
     struct tracking *g = f->tracking;
     tracking_catch_up(g);
     bool needed = f->reach != NULL && f->group->relay->tracking->turn_end(f);
+    needed |= f->reach != NULL && redirect_turn_end(g);
     if (g->clients == 0)
         tracked_keys_clear(&g->keys);
     bool soon = tracking_trim(g, KEYS_PER_TURN);
@@ -336,6 +340,16 @@ uint64_t tracking_bytes(const struct front *f)
 {
     const struct tracking *g = f->tracking;
     return tracked_keys_bytes(&g->keys) + __atomic_load_n(&g->inbox_bytes, __ATOMIC_RELAXED);
+}
+
+struct session *tracking_receiver(struct front *f, uint64_t id)
+{
+    list_foreach (node, &f->sessions) {
+        struct session *s = list_entry(node, struct session, link);
+        if (s->id == id && !s->closing && !s->internal && !s->of_etcd_port)
+            return s;
+    }
+    return NULL;
 }
 
 struct tracking_counts tracking_counts(struct front *f)

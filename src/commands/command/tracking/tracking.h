@@ -9,6 +9,8 @@
 #include "command/front_state.h"
 
 #define TRACKING_TICK_US 100000
+#define TRACKING_SURE_US \
+    1000000 /* so long, an answered poll counts; at the default election-timeout */
 
 void tracking_create(struct front *f);
 void tracking_free(struct front *f);
@@ -17,6 +19,8 @@ void tracking_turn_end(struct front *f);
 /* Whether tracking_turn_end() may write invalidations. */
 bool tracking_hands_out(const struct front *f);
 uint64_t tracking_bytes(const struct front *f); /* of the shard's table and inbox */
+/* The shard's client with this id, if it can be the target of a REDIRECT. */
+struct session *tracking_receiver(struct front *f, uint64_t id);
 
 struct tracking_counts {
     uint64_t clients, keys, items, prefixes;

@@ -5,10 +5,14 @@
 #include "command/tracking/tracker.h"
 #include "command/tracking/tracking.h"
 
+#define TRACKING_OVERDUE_US 500000 /* while another node is silent, caches are emptied so often */
+#define ALL_KEYS            slice_make("\0\0\0\0", 4) /* a message without keys */
+
 enum mail_kind {
     MAIL_CHANGE,     /* of the key in `bytes`, by the writer `from` */
     MAIL_REDIRECTED, /* messages of the client `from`, on from_shard, for the client `to` */
     MAIL_BROKEN,     /* the answer to that, if its receiver is gone */
+    MAIL_SEEK,       /* redirect.h, from the node `from` */
     MAIL_NODES,      /* tracking_forward() */
 };
 
@@ -31,6 +35,9 @@ struct tracking { /* one per shard */
     unsigned clients;       /* trackers that are on */
     struct env_timer timer;
     uint64_t overdue_us; /* when silent leaders last caused all keys to be invalidated */
+
+    struct map64 *links; /* redirect.c's, by a hash of sender and receiver */
+    uint64_t next_poll_us;
 
     uint32_t incarnations[NODE_SPACES]; /* as of these two: */
     uint64_t spaces_version, view_serial;
@@ -74,6 +81,17 @@ static inline uint64_t tracker_writer(const struct tracker *t)
     return tracking_writer(t->session->front, t->session->id) + t->uncertain_writes;
 }
 
+/* --- tracker.c --- */
+
+struct tracker *tracker_of(struct session *s); /* creates it if there is none */
+
+/* --- redirect.c --- */
+
+void redirect_send(struct tracker *t, struct slice messages);
+void redirect_take_mail(struct tracking *g, const struct mail *mail);
+bool redirect_turn_end(struct tracking *g); /* returns whether the shard must stay awake */
+void redirect_free(struct tracking *g);
+
 /* --- tracker_output.c --- */
 
 /* Whether the client may learn of changes in a keyspace. -1: one that this shard does not know. */
@@ -82,6 +100,9 @@ bool tracker_hears(const struct tracker *t, int db);
 bool tracker_matches(const struct tracker *t, struct slice key);
 void tracker_invalidate(struct tracker *t, struct slice key);
 void tracker_queue_all(struct tracker *t); /* tells a receiver to drop all keys, at once */
+/* Queues redirected messages. Returns false if the receiver is gone, or does not listen. */
+bool tracker_deliver(struct tracking *g, uint64_t receiver, uint64_t dbs, struct slice messages);
+void tracker_break(struct tracker *t); /* tells a client that its redirect has failed */
 void tracker_take_mail(struct tracking *g, const struct mail *mail);
 void tracker_release(struct tracker *t); /* passes on what is held, due or not */
 /* Passes on and writes what is due. Returns true if it should be called again very soon. */

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/reader.h"
+#include "command/tracking/redirect.h"
 #include "group/groups.h"
 #include "machine/machine_gate.h"
 #include "node/timing.h"
@@ -301,6 +302,8 @@ void tracking_nodes_message(struct front *f, uint64_t from, const struct raft_me
     if (m->code == MESSAGE_TRACK_POLL) {
         for (unsigned i = 0; i < f->node->shards; i++)
             forward(r, i, from, m);
+    } else if (m->code == MESSAGE_TRACK_REDIRECT) {
+        redirect_message(f, from, m);
     } else if (r->listener == NULL) {
         return;
     } else if (m->code == MESSAGE_TRACK_REPORT) {

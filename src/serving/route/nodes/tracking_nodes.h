@@ -15,8 +15,6 @@
 
 #include "command/tracking/tracking.h"
 
-#define TRACKING_SURE_US 1000000 /* at the default election-timeout */
-
 extern const struct tracking_nodes_ops tracking_nodes_ops;
 
 void tracking_nodes_message(struct front *f, uint64_t from, const struct raft_message *m);
