@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/glob.h"
+#include "base/map.h"
 #include "base/mem.h"
 #include "base/planted.h"
 #include "base/status.h"
@@ -17,6 +18,10 @@
 /* Limit on a list's key names in one shard. A larger reply would be refused anyway. */
 #define NAMES_BYTES_MAX SCRIPT_REPLY_BYTES_MAX
 #define HEAD_BYTES      13 /* u32 length | u64 expire_ms | u8 type, before each name */
+/* Limit on a script's patterns, each of which counts LIST_BYTES beside its text. While a list
+ * exists, each write of its shards is matched against it. */
+#define PATTERNS_BYTES_MAX (UINT64_C(8) << 20)
+#define LIST_BYTES         1024
 
 struct part { /* one shard's part of a list; used by its thread or while it is held */
     struct env_task task;
@@ -37,13 +42,16 @@ struct part { /* one shard's part of a list; used by its thread or while it is h
 
 struct key_list {
     struct key_list *next;
+    /* These two are only in the first, newest list. */
+    struct map *by_pattern; /* u32 keyspace | pattern: the newest list, which begins lowest */
+    uint64_t patterns_bytes;
     uint32_t keyspace;
     struct slice pattern; /* owned */
     int partition;
     struct buffer from, end; /* the range to scan; an empty `end` is no bound */
     uint64_t rows_wanted, past_ms;
     size_t paged; /* where the last name of the latest page is */
-    bool all, watches, begun, released;
+    bool all, fed, watches, begun, released;
     struct shard *home;
     unsigned left; /* parts still in progress */
     void (*done)(void *owner);
@@ -70,8 +78,14 @@ static bool matches(const struct key_list *list, const struct key *key)
 
 /* --- freeing --- */
 
+static uint64_t list_bytes(const struct key_list *list)
+{
+    return sizeof(*list) + list->part_count * sizeof(list->parts[0]) + list->pattern.len;
+}
+
 static void list_free(struct key_list *list)
 {
+    __atomic_sub_fetch(&list->home->node->key_list_bytes, list_bytes(list), __ATOMIC_RELAXED);
     free((void *)list->pattern.data);
     buffer_free(&list->from);
     buffer_free(&list->end);
@@ -136,7 +150,10 @@ void key_lists_free(struct key_list **lists)
     for (struct key_list *list; (list = *lists) != NULL;) {
         *lists = list->next;
         list->released = true;
-        if (list->partition >= 0 && list->left > 0)
+        map_free(list->by_pattern);
+        if (list->fed)
+            part_empty(&list->parts[0]);
+        else if (list->partition >= 0 && list->left > 0)
             cancel(&list->parts[0]);
         if (!list->watches)
             list_free(list);
@@ -176,18 +193,23 @@ static void on_put(struct shard_watcher *watcher, const struct key *key)
     part_check_bytes(p);
 }
 
+/* Returns false if the name does not match. */
+static bool take_name(struct part *p, struct slice name, uint64_t expire_ms, uint8_t type)
+{
+    if (!p->list->all && !glob_match(p->list->pattern, name, false))
+        return false;
+    buffer_append_u32(&p->names, (uint32_t)name.len);
+    buffer_append_u64(&p->names, expire_ms);
+    buffer_append_u8(&p->names, type);
+    buffer_append_slice(&p->names, name);
+    return true;
+}
+
 static void take_rows(struct part *p)
 {
     const struct engine_scan *scan = &p->scan;
-    for (uint64_t i = 0; i < scan->row_count; i++) {
-        const struct engine_row *row = &scan->rows[i];
-        if (!p->list->all && !glob_match(p->list->pattern, row->key, false))
-            continue;
-        buffer_append_u32(&p->names, (uint32_t)row->key.len);
-        buffer_append_u64(&p->names, row->expire_ms);
-        buffer_append_u8(&p->names, row->type);
-        buffer_append_slice(&p->names, row->key);
-    }
+    for (uint64_t i = 0; i < scan->row_count; i++)
+        take_name(p, scan->rows[i].key, scan->rows[i].expire_ms, scan->rows[i].type);
     part_check_bytes(p);
     p->rows += scan->row_count;
     p->over = !scan->more || p->st < 0;
@@ -307,6 +329,45 @@ void key_lists_begin(struct key_list *lists, void (*done)(void *owner), void *ow
     }
 }
 
+/* --- fed lists --- */
+
+struct key_list *key_lists_next_waiting(struct key_list *lists, struct key_list *after)
+{
+    struct key_list *list = after != NULL ? after->next : lists;
+    while (list != NULL && list->begun)
+        list = list->next;
+    return list;
+}
+
+struct key_range key_list_range(const struct key_list *list)
+{
+    return (struct key_range){list->keyspace, buffer_slice(&list->from), buffer_slice(&list->end)};
+}
+
+bool key_list_is_below(const struct key_list *list, struct slice name)
+{
+    return list->end.len > 0 && slice_compare(buffer_slice(&list->end), name) <= 0;
+}
+
+void key_list_feed(struct key_list *list, struct slice name, uint8_t type)
+{
+    CHECK(list->fed);
+    if (list->parts[0].st == 0 && take_name(&list->parts[0], name, 0, type))
+        part_check_bytes(&list->parts[0]);
+}
+
+int key_list_feed_status(const struct key_list *list)
+{
+    return list->parts[0].st;
+}
+
+void key_list_feed_end(struct key_list *list, int st)
+{
+    list->begun = true;
+    if (st < 0)
+        part_fail(&list->parts[0], st);
+}
+
 /* --- reading a list --- */
 
 static struct slice start_of(const struct key_query *q)
@@ -331,6 +392,7 @@ static struct key_list *list_create(struct shard *home, const struct key_query *
     struct key_list *list = mem_zalloc(sizeof(*list) + shards * sizeof(list->parts[0]));
     list->keyspace = q->keyspace;
     list->partition = q->partition;
+    list->fed = q->fed;
     list->rows_wanted = q->count;
     list->past_ms = q->past_ms > 0 ? q->past_ms : 1;
     range_set(list, q);
@@ -389,28 +451,46 @@ static int page_cut(struct key_list *list, uint64_t count, struct key_page *page
     return 0;
 }
 
+static int list_add(struct key_list **lists, struct shard *home, const struct key_query *query,
+                    struct slice name)
+{
+    struct key_list *first = *lists;
+    uint64_t bytes = (first != NULL ? first->patterns_bytes : 0) + LIST_BYTES + query->pattern.len;
+    if (first != NULL && bytes > PATTERNS_BYTES_MAX)
+        return ST_LIMIT;
+    struct key_list *list = list_create(home, query);
+    if (__atomic_add_fetch(&home->node->key_list_bytes, list_bytes(list), __ATOMIC_RELAXED) >
+        shares_limit(home->node, SHARE_KEY_LISTS)) {
+        list_free(list);
+        return ST_LIMIT;
+    }
+    list->patterns_bytes = bytes;
+    list->by_pattern = first != NULL ? first->by_pattern : map_create(home->node->hash_seed);
+    if (first != NULL)
+        first->by_pattern = NULL;
+    map_put(list->by_pattern, name, list);
+    list->next = first;
+    *lists = list;
+    return ST_AGAIN;
+}
+
 int key_lists_get(struct key_list **lists, struct shard *home, const struct key_query *query,
                   struct key_page *ret_page)
 {
-    unsigned count = 0;
-    for (struct key_list *list = *lists; list != NULL; list = list->next, count++) {
-        if (list->keyspace != query->keyspace || !slice_equal(list->pattern, query->pattern) ||
-            slice_compare(buffer_slice(&list->from), start_of(query)) > 0)
-            continue;
-        struct key_page page = {.list = list, .from = query->from};
-        int st = status_of(list);
-        if (st == 0 && list->partition >= 0)
-            st = page_cut(list, query->count, &page);
-        if (st == 0)
-            *ret_page = page;
-        return st;
-    }
-    if (count == KEY_LISTS_MAX)
-        return ST_LIMIT;
-    struct key_list *list = list_create(home, query);
-    list->next = *lists;
-    *lists = list;
-    return ST_AGAIN;
+    BUFFER_AUTO struct buffer name = {0};
+    buffer_append_u32(&name, query->keyspace);
+    buffer_append_slice(&name, query->pattern);
+    struct key_list *list =
+        *lists != NULL ? map_get((*lists)->by_pattern, buffer_slice(&name)) : NULL;
+    if (list == NULL || slice_compare(buffer_slice(&list->from), start_of(query)) > 0)
+        return query->looks ? ST_AGAIN : list_add(lists, home, query, buffer_slice(&name));
+    struct key_page page = {.list = list, .from = query->from, .stale = list->fed};
+    int st = status_of(list);
+    if (st == 0 && list->partition >= 0 && !list->fed)
+        st = page_cut(list, query->count, &page);
+    if (st == 0)
+        *ret_page = page;
+    return st;
 }
 
 static bool in_bounds(const struct key_page *page, struct slice name)

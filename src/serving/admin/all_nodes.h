@@ -3,8 +3,8 @@
  *
  * The handler runs on each node, on the others without a session (route/nodes/census.h). Each run
  * ends with an error or a "part": bytes that stay readable when parts are concatenated. The
- * client's node makes the reply from all parts. EXEC and scripts can't wait, and see only their own
- * node. */
+ * client's node makes the reply from all parts. EXEC and scripts can't wait, so
+ * these functions give them only their own node. */
 #pragma once
 
 #include "command/front_state.h"

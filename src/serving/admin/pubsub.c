@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "call/handlers.h"
 #include "command/admin.h"
+#include "command/atomic/overlay_rows.h"
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"
@@ -222,6 +223,62 @@ void cmd_spublish(struct call *c)
     publish(c, TOPIC_SHARD);
 }
 
+/* --- PUBSUB in a cluster's script, which runs again when the other nodes have answered --- */
+
+static struct overlay_rows *script_rows(const struct call *c) /* NULL for other calls */
+{
+    return c->in_script && c->script == NULL ? container_of(c->place, struct overlay_rows, place)
+                                             : NULL;
+}
+
+/* Asks about the arguments from `first` on. Returns false after replying with an error. A run that
+ * has to be repeated gets no answers. */
+static bool script_asks(struct call *c, struct census_query query, int first,
+                        struct slice *ret_answers)
+{
+    struct overlay_rows *rows = script_rows(c);
+    BUFFER_AUTO struct buffer items = {0};
+    for (int i = first; i < c->argc; i++)
+        buffer_append_sized(&items, call_arg(c, i));
+    query.items = buffer_slice(&items);
+    *ret_answers = slice_str("");
+    if (rows->below->census(rows, &query, ret_answers) != ST_LIMIT)
+        return true;
+    call_refuse(c, REFUSAL_SCRIPT_CALL_BYTES,
+                "ERR the script asks other nodes about too many channels: use PUBSUB outside");
+    return false;
+}
+
+/* Whether a script's list of names needs other nodes: all of them, or that of its client. */
+static bool script_lists_others(const struct call *c)
+{
+    return script_rows(c) != NULL &&
+           (settings_one_redis(call_settings(c)) || script_rows(c)->asker != 0);
+}
+
+/* `parts` has this node's part, and gets the others'. Returns false after replying with an error.
+ */
+static bool script_gather_parts(struct call *c, struct buffer *parts)
+{
+    struct census_query query = {.question = CENSUS_COMMAND};
+    struct slice answers, answer;
+    uint8_t type;
+    if (!settings_one_redis(call_settings(c))) {
+        query.node = script_rows(c)->asker;
+        buffer_clear(parts);
+    }
+    if (!script_asks(c, query, 0, &answers))
+        return false;
+    while (take_sized(&answers, &answer) && take_u8(&answer, &type)) {
+        if (type != '+' && answer.len > 2) {
+            reply_error(c, "%.*s", (int)answer.len - 2, (const char *)answer.data); /* no CR LF */
+            return false;
+        }
+        buffer_append_slice(parts, answer);
+    }
+    return true;
+}
+
 /* --- PUBSUB --- */
 
 /* Collects the names, over several turns if there are many, for a single reply. */
@@ -314,7 +371,8 @@ static void list_all_nodes(struct call *c, enum topic_kind kind)
             return;
         }
     }
-    all_nodes_reply(c, buffer_slice(&part), 0, reply_merged);
+    if (script_rows(c) == NULL || script_gather_parts(c, &part))
+        all_nodes_reply(c, buffer_slice(&part), 0, reply_merged);
 }
 
 static void list(struct call *c, enum topic_kind kind)
@@ -324,7 +382,7 @@ static void list(struct call *c, enum topic_kind kind)
         reply_subcommand_error(c);
         return;
     }
-    if (all_nodes_asks(c) || all_nodes_serves(c)) {
+    if (all_nodes_asks(c) || all_nodes_serves(c) || script_lists_others(c)) {
         list_all_nodes(c, kind);
         return;
     }
@@ -338,10 +396,18 @@ static void count(struct call *c, enum topic_kind kind)
         c->front->group->relay->pubsub_numsub(c, kind);
         return;
     }
-    reply_array(c, 2 * ((uint64_t)c->argc - 2));
+    struct slice answers = {0}, answer;
+    size_t channels = (size_t)c->argc - 2;
+    if (script_rows(c) != NULL &&
+        !script_asks(c, (struct census_query){.question = (uint8_t)kind}, 2, &answers))
+        return;
+    MEM_AUTO uint64_t *others = mem_zalloc((channels + 1) * sizeof(*others));
+    while (take_sized(&answers, &answer))
+        census_add(others, channels, answer);
+    reply_array(c, 2 * channels);
     for (int i = 2; i < c->argc; i++) {
         reply_bulk(c, call_arg(c, i));
-        reply_int(c, (int64_t)pubsub_subscribers(c->front, kind, call_arg(c, i)));
+        reply_int(c, (int64_t)(others[i - 2] + pubsub_subscribers(c->front, kind, call_arg(c, i))));
     }
 }
 
@@ -367,7 +433,7 @@ void cmd_pubsub_shardnumsub(struct call *c)
 
 void cmd_pubsub_numpat(struct call *c)
 {
-    if (all_nodes_asks(c) || all_nodes_serves(c))
+    if (all_nodes_asks(c) || all_nodes_serves(c) || script_lists_others(c))
         list_all_nodes(c, TOPIC_PATTERN);
     else
         reply_int(c, (int64_t)pubsub_topics(c->front, TOPIC_PATTERN));

@@ -79,12 +79,9 @@ bool eval_publish(struct call *c, uint8_t kind, struct slice channel, struct sli
 
 /* --- KEYS and SCAN of a running script: eval_keys.c --- */
 
-#define EVAL_NO_KEYS_TEXT \
-    "ERR This command is not available in scripts of a cluster: use SCAN outside"
-
-/* Replies with the names of all keys that match now. */
+/* Replies with the names of all keys that match. */
 void eval_keys(struct call *c, struct slice pattern);
-/* Replies with a page of them in a home, and with all of them on a standalone node. `type` filters
+/* Replies with a page of them in a home's lane, and otherwise with all of them. `type` filters
  * by record_type(); -1 means any. */
 void eval_scan(struct call *c, struct slice pattern, int type, uint64_t cursor, uint64_t count);
 

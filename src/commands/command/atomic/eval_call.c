@@ -11,7 +11,6 @@
 #include "command/pubsub/pubsub.h"
 #include "command/session_state.h"
 #include "command/tracking/tracker.h"
-#include "ring/slot.h"
 
 /* How long a run continues after a missed row, only to discover other rows that it needs: a
  * minimum, plus a multiple of its time so far. So each run gets several times as far as the last.
@@ -96,6 +95,13 @@ static bool lists_keys(const struct command *cmd)
     return cmd->does == DO_keys || cmd->does == DO_scan;
 }
 
+static bool counts_subscribers(const struct command *cmd)
+{
+    return cmd->does == DO_pubsub_numsub || cmd->does == DO_pubsub_shardnumsub ||
+           cmd->does == DO_pubsub_channels || cmd->does == DO_pubsub_shardchannels ||
+           cmd->does == DO_pubsub_numpat;
+}
+
 /* Returns the error for a command that Redis allows in scripts but Torc does not; otherwise
  * NULL. */
 static const char *not_there(const struct command *cmd, const struct eval_run *run)
@@ -105,12 +111,9 @@ static const char *not_there(const struct command *cmd, const struct eval_run *r
     const uint64_t never = CMD_ASYNC | CMD_KEYSPACES | (away ? CMD_ALL : 0);
     bool plain = cmd->does == DO_ping || cmd->does == DO_echo || cmd->does == DO_time ||
                  cmd->does == DO_select || cmd->does == DO_publish || cmd->does == DO_spublish;
-    if (lists_keys(cmd) && away &&
-        (run->db != outer->db || run->rows->place.spaces->home[run->db] == SLOT_NO_HOME))
-        return EVAL_NO_KEYS_TEXT ", or select a keyspace with PARTITIONS 1 before EVAL.";
     if (lists_keys(cmd) && (outer->in_exec || outer->command->does == DO_exec))
         return "ERR This command is not available in scripts inside MULTI: use SCAN outside";
-    if (lists_keys(cmd))
+    if (lists_keys(cmd) || counts_subscribers(cmd) || cmd->does == DO_pubsub_help)
         return NULL;
     if (away && (cmd->flags & CMD_SESSION) && !plain)
         return "ERR This command is not available in scripts of a cluster";
@@ -246,7 +249,8 @@ bool eval_call_command(struct eval_run *run, struct call *sub)
         if (asks && (why = write_refusal(run, sub)) != NULL)
             return refuse(run, REFUSAL_ADMISSION, why);
     }
-    if (cmd->first > 0 || lists_keys(cmd) || cmd->does == DO_publish || cmd->does == DO_spublish)
+    if (cmd->first > 0 || lists_keys(cmd) || cmd->does == DO_publish || cmd->does == DO_spublish ||
+        (counts_subscribers(cmd) && sub->script == NULL))
         sub->place = &run->rows->place;
     cmd->handler(sub);
     if (unlikely(run->rows->place.odd)) {

@@ -1,14 +1,17 @@
-/* KEYS and SCAN in scripts, on a standalone node or at the leader of a home. Merges a key list
- * (key_lists.h) with the script's own writes. */
+/* KEYS and SCAN in scripts: on a standalone node, at the leader of a home, or in a transaction.
+ * Merges a key list (key_lists.h) with the script's own writes. */
+#include "base/glob.h"
 #include "call/args.h"
 #include "call/key_lists.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/overlay_rows.h"
 #include "command/scan/scan_cursors.h"
+#include "ring/slot.h"
 #include "script/script.h"
 
 /* A smaller COUNT is raised to this, since a page may cost a rerun. Lua can unpack() 8,000. */
 #define PAGE_NAMES_MIN 1000
+#define NO_KEYS_TEXT   "ERR This command is not available in scripts of a cluster: use SCAN outside"
 
 struct names { /* the matching names, encoded as RESP */
     struct buffer *out;
@@ -42,13 +45,15 @@ static void add_found(struct call *c, struct overlay_rows *rows, struct key_page
     bool wrote = overlay_puts(rows->overlay) > 0;
     while (n->out->len <= SCRIPT_REPLY_BYTES_MAX && key_page_next(page, &row)) {
         bool live = row.expire_ms == 0 || row.expire_ms > c->now_ms;
-        if (wrote || row.written) {
+        if (wrote || row.written || page->stale) {
             struct key key = key_of(c, rows, row.name);
             if (overlay_get(rows->overlay, &key, &record))
                 continue;
             if (row.written)
                 live = rows->below->read_listed(rows, &key, &record) == 0 &&
                        record_live(&record, c->now_ms);
+            else if (page->stale && rows->below->read_listed(rows, &key, &record) == 0)
+                live = record_live(&record, c->now_ms);
         }
         if (live)
             add(n, row.name, row.written ? record_type(&record) : row.type);
@@ -91,18 +96,26 @@ static int page_of_node(struct call *c, struct overlay_rows *rows, struct key_qu
     return st;
 }
 
-/* Listing counts as a use of the key with the empty name. That leads a script without declared keys
- * to the home's lane. ST_DENIED: the script runs as a transaction, which can't lock absent names.
- */
-static int page_of_home(struct call *c, struct overlay_rows *rows, struct key_query *q,
-                        struct key_page *ret_page)
+/* In a home, listing counts as a use of the key with the empty name. That leads a script without
+ * declared keys to the home's lane. ST_CLOSED: the call has been refused. */
+static int page_of_cluster(struct call *c, struct overlay_rows *rows, struct key_query *q,
+                           struct key_page *ret_page)
 {
-    struct key key = key_of(c, rows, slice_str(""));
-    rows->below->reach(rows, c->db, &key);
-    if (rows->below->list == NULL)
-        return ST_DENIED;
+    bool home = rows->place.spaces->home[c->db] != SLOT_NO_HOME;
+    struct key key;
+    const char *why = NO_KEYS_TEXT ", or select a keyspace with PARTITIONS 1 before EVAL.";
+    if (glob_prefix(q->pattern).len > 0 || (home && c->db == rows->outer->db))
+        why = rows->below->key(rows, c->db, slice_str(""), &key);
+    if (why != NULL) {
+        call_refuse(c, REFUSAL_UNAVAILABLE, "%s", why);
+        return ST_CLOSED;
+    }
+    if (home)
+        rows->below->reach(rows, c->db, &key);
+    else
+        q->from = slice_str(""); /* a cursor of the keyspace's former home */
     q->keyspace = key.keyspace;
-    q->partition = key.partition;
+    q->partition = home ? key.partition : -1;
     int st = rows->below->list(rows, q, ret_page);
     if (st != 0 || !ret_page->more || ret_page->last.len <= SCAN_CURSORS_KEY_BYTES)
         return st;
@@ -123,13 +136,13 @@ static void refuse(struct call *c, int st)
 {
     if (st == ST_DENIED)
         call_refuse(c, REFUSAL_UNAVAILABLE,
-                    EVAL_NO_KEYS_TEXT ", since this script runs as a transaction: it uses another "
-                                      "database, is audited or numbered, is in a MULTI without "
-                                      "declared keys, or writes too much.");
+                    NO_KEYS_TEXT ", since this script runs as a transaction: it uses another "
+                                 "database, is audited or numbered, is in a MULTI without "
+                                 "declared keys, or writes too much.");
     else if (st == ST_LIMIT)
         call_refuse(c, REFUSAL_SCRIPT_KEY_LISTS,
                     "ERR too many keys for a script: use SCAN outside");
-    else
+    else if (st != ST_CLOSED)
         call_refuse(c, REFUSAL_SCRIPT_KEY_LISTS, "ERR the keys could not be read: %s",
                     status_text(st));
 }
@@ -140,7 +153,7 @@ static void reply_page(struct call *c, struct key_query *q, int type)
     struct overlay_rows *rows = container_of(c->place, struct overlay_rows, place);
     struct names n = {.out = call_scratch(c), .type = type};
     struct key_page page;
-    int st = (rows->outer->script != NULL ? page_of_node : page_of_home)(c, rows, q, &page);
+    int st = (rows->outer->script != NULL ? page_of_node : page_of_cluster)(c, rows, q, &page);
     if (st < 0 && st != ST_AGAIN) {
         refuse(c, st);
         return;

@@ -15,6 +15,12 @@ struct key_page;
 struct key_query;
 struct overlay_rows;
 
+struct census_query { /* as in route/nodes/census.h */
+    uint8_t question;
+    struct slice items;
+    uint64_t node; /* the only one to ask; 0: all others */
+};
+
 struct overlay_below {
     int (*read)(struct overlay_rows *rows, const struct key *key, struct record *ret_record);
     /* Reads a tree node. It needs no reach(), because its head was reached and read, and guards it.
@@ -25,11 +31,16 @@ struct overlay_below {
     /* Builds a key. Returns NULL, or the error text if the database can't be used. */
     const char *(*key)(struct overlay_rows *rows, unsigned db, struct slice bytes,
                        struct key *ret_key);
-    /* key_lists_get() for a home; ST_AGAIN sets `missed`. ST_DENIED outside a lane. */
+    /* key_lists_get() in a cluster; ST_AGAIN sets `missed`. The query's partition is -1 for spread
+     * keys. ST_DENIED: outside a lane, the pattern begins with no fixed text. */
     int (*list)(struct overlay_rows *rows, const struct key_query *query,
                 struct key_page *ret_page);
-    /* Like read(), for a key of a list. The record may have expired. */
+    /* Like read(), for a key of a list. The record may have expired. In a transaction
+     * ST_NOTFOUND means that the key was not read. */
     int (*read_listed)(struct overlay_rows *rows, const struct key *key, struct record *ret_record);
+    /* census_memo_get() in a cluster; ST_AGAIN sets `missed`. */
+    int (*census)(struct overlay_rows *rows, const struct census_query *query,
+                  struct slice *ret_answers);
 };
 
 struct size_weight { /* of the writes to full keyspaces: command/admit_size.c */
@@ -44,6 +55,7 @@ struct overlay_rows {
     struct overlay *overlay;
     struct call *outer; /* the client's command */
     uint64_t seed;      /* seeds a script's random numbers */
+    uint64_t asker;     /* the client's node, if that is another; else 0 */
     bool missed;
     bool patches;           /* the owner can apply patches (store/overlay.h) */
     uint64_t patched_bytes; /* what they would have added to overlay_put_bytes() as puts */

@@ -5,7 +5,7 @@
  *              ▲        │
  *              └────────┴─ set aside: for a lock, a row on disk, the log's time, a script's text,
  *                       │             a feature (types_switch.h) or the slot for large entries
- *                       └▶ lane_txn.h: it needs another partition or keyspace
+ *                       └▶ lane_txn.h: it needs another partition, keyspace or node
  *
  * The lane runs its queue as one batch (lane_batch.h), proposes its writes on condition that the
  * rows it used are unchanged, and answers when they are applied. One batch is under way at a time.

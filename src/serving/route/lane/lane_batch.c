@@ -148,7 +148,9 @@ static int below_list(struct overlay_rows *rows, const struct key_query *query,
 {
     struct run *run = run_of(rows);
     struct lane_batch *b = run->batch;
-    if (run->outcome == LANE_LEAVES) /* the home may be another partition */
+    if (query->partition < 0)
+        stop(run, LANE_LEAVES);
+    if (query->partition < 0 || run->outcome == LANE_LEAVES) /* the home may be another partition */
         return ST_AGAIN;
     int st = lane_keys_get(b->item, b->group, query, ret_page);
     if (st == ST_AGAIN || run->locks || (!b->drained && !PLANTED(home_list_undrained))) {
@@ -169,12 +171,20 @@ static int below_read_listed(struct overlay_rows *rows, const struct key *key,
     return st == 0 ? 0 : ST_NOTFOUND;
 }
 
+static int below_census(struct overlay_rows *rows, const struct census_query *query,
+                        struct slice *ret_answers)
+{
+    stop(run_of(rows), LANE_LEAVES);
+    return ST_AGAIN;
+}
+
 static const struct overlay_below group_below = {.read = below_read,
                                                  .read_node = below_read_node,
                                                  .reach = below_reach,
                                                  .key = below_key,
                                                  .list = below_list,
-                                                 .read_listed = below_read_listed};
+                                                 .read_listed = below_read_listed,
+                                                 .census = below_census};
 
 static void gate_look(struct run *run)
 {
@@ -590,6 +600,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
                  .ahead = {.bytes = &reruns->ahead_bytes,
                            .bytes_max = engine_ahead_bytes_max(b->front->shard->engine)},
                  .below = &group_below,
+                 .asker = b->item->batch->asker,
                  .weight.measures = b->allowed != RESERVE_ADDS || node_disk_tight(b->front->node),
                  .overlay = b->writes},
         .batch = b,

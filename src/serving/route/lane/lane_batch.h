@@ -35,7 +35,7 @@ enum lane_outcome {
     LANE_REFUSED,  /* internal: the request is undone, and `refusal` is its result */
     LANE_AS_ENTRY, /* in an empty batch: the writes are large, and replicas can run the commands
                     * themselves. In another: the request must begin a new batch */
-    LANE_LEAVES,   /* the request needs another partition or keyspace, or is too large */
+    LANE_LEAVES,   /* the request needs another partition, keyspace or node, or is too large */
 };
 
 struct lane_batch {

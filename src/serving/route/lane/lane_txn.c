@@ -56,6 +56,7 @@ static bool share_add(struct lane_txn *t, struct share *s, struct serve_item *i,
         .conditions = o->conditions,
         .commands = o->commands,
         .retried = i->lane.alone,
+        .asker = i->batch->asker,
         .caller = caller_copy(lane_request_caller(t->front, q, &caller)),
     };
     buffer_append(&s->requests, &request, sizeof(request));
@@ -111,6 +112,7 @@ static void txn_make(struct lane_txn *t)
     if (t->numbered) {
         struct caller *caller = ((struct txn_request *)(void *)s.requests.data)->caller;
         txn_set_caller(t->txn, caller);
+        txn_set_asker(t->txn, item_of(list_first(&t->sharing))->batch->asker);
         caller_free(caller);
     } else {
         txn_set_shared(t->txn, &s.requests);

@@ -96,7 +96,8 @@ void survey_send(struct survey *v, const struct raft_message *question)
     for (unsigned i = 0; i < count; i++) {
         uint64_t node = members[i].id;
         uint32_t link = node != r->self ? reach_link(r, node) : 0;
-        if (link == 0 || (v->client != 0 && !client_id_is_of(v->client, node)))
+        if (link == 0 || (v->node != 0 && v->node != node) ||
+            (v->client != 0 && !client_id_is_of(v->client, node)))
             continue;
         const struct cluster_member *member = cluster_state_member(r->view->state, node);
         if (member != NULL && (member->features >> v->ops->feature & 1))

@@ -43,6 +43,7 @@ struct survey { /* embedded in the caller's state */
     struct front *front;
     uint64_t id;      /* for the question; answers bring it back */
     uint64_t client;  /* the caller may set a client id: then only that client's node is asked */
+    uint64_t node;    /* or a node's id: then only that node is asked */
     uint64_t missing; /* a connected member that is too old, or was awaited in vain; 0: none */
     uint64_t due_us;
     struct buffer asked;

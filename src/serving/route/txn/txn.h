@@ -16,6 +16,10 @@
  * nodes of collections are read in the same way, under the lock of their key: a round trip and a
  * run for each level of a tree, with read-ahead (types/tree_ahead.h).
  *
+ * A script also runs again for the names of KEYS and SCAN, which are collected without locks
+ * (txn_lists.c), and for other nodes' answers to PUBSUB (route/nodes/census_memo.h). No lock guards
+ * either of them.
+ *
  * MGET, EXISTS and TOUCH first try to do without locks (txn_peek.c).
  *
  * Guarantees
@@ -84,6 +88,7 @@ void txn_set_yields(struct txn *t, unsigned db);
 uint16_t txn_partition(const struct txn *t);
 /* Of its scripts, as in struct call; it is copied. */
 void txn_set_caller(struct txn *t, const struct caller *caller);
+void txn_set_asker(struct txn *t, uint64_t node); /* as in struct overlay_rows */
 const struct caller *txn_caller(const struct txn *t);
 uint64_t txn_writer(const struct txn *t); /* the caller's, or 0 */
 bool txn_rehomed(const struct txn *t);    /* one of its keyspaces got another layout meanwhile */

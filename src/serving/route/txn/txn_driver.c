@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "command/front_state.h"
 #include "node/timing.h"
+#include "route/nodes/census_memo.h"
 #include "route/reach.h"
 #include "route/txn/txn_hints.h"
 #include "route/txn/txn_tail.h"
@@ -26,6 +27,7 @@ static void destroy(struct txn *t)
     list_remove(&t->link);
     txn_room_end(t);
     route_free(t->route);
+    txn_lists_free(t);
     txn_overlay_free(&t->overlay);
     caller_free(t->caller);
     for (size_t i = 0; i < t->requests.len / sizeof(struct txn_request); i++)
@@ -73,6 +75,13 @@ void txn_step_send(struct txn *t, void (*then)(struct txn *t))
 {
     t->then = then;
     if (route_go(t->route, on_back, t))
+        t->ready = true;
+}
+
+void txn_step_census(struct txn *t, void (*then)(struct txn *t))
+{
+    t->then = then;
+    if (census_memo_ask(t->overlay.census, on_back, t))
         t->ready = true;
 }
 
@@ -181,6 +190,11 @@ uint16_t txn_partition(const struct txn *t)
 void txn_set_caller(struct txn *t, const struct caller *caller)
 {
     t->overlay.caller = t->caller = caller_copy(caller);
+}
+
+void txn_set_asker(struct txn *t, uint64_t node)
+{
+    t->overlay.asker = node;
 }
 
 uint64_t txn_writer(const struct txn *t)

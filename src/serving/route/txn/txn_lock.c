@@ -8,6 +8,7 @@
 #include "call/weight.h"
 #include "command/atomic/eval.h"
 #include "command/front_state.h"
+#include "route/nodes/census_memo.h"
 #include "route/reach.h"
 #include "route/types_switch.h"
 
@@ -17,7 +18,7 @@
 
 static void gather(struct txn *t);
 
-/* A run has missed keys that were not declared, or nodes. */
+/* A run has missed keys that were not declared, nodes, key lists or counts of subscribers. */
 static void more_rows(struct txn *t)
 {
     struct txn_overlay *o = &t->overlay;
@@ -41,7 +42,7 @@ static void more_rows(struct txn *t)
         t->then = txn_start;
         t->ready = true;
         txn_release(t);
-    } else {
+    } else if (!txn_lists_collect(t)) {
         gather(t);
     }
 }
@@ -260,7 +261,7 @@ static bool fails_at_once(struct txn *t, uint16_t partition)
     return true;
 }
 
-/* The next step towards knowing all rows: first the locks, then the nodes. */
+/* The next step towards knowing all rows: first the locks, then the tree nodes. */
 static void gather(struct txn *t)
 {
     bool nodes = false;
@@ -290,6 +291,8 @@ static void gather(struct txn *t)
     }
     if (nodes)
         read_nodes(t);
+    else if (unlikely(census_memo_waits(t->overlay.census)))
+        txn_step_census(t, locked_all);
     else
         locked_all(t);
 }

@@ -3,11 +3,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/glob.h"
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/planted.h"
 #include "call/db_number.h"
 #include "call/handlers.h"
+#include "call/key_lists.h"
 #include "call/limits.h"
 #include "call/weight.h"
 #include "command/admit.h"
@@ -19,6 +21,7 @@
 #include "node/hits.h"
 #include "node/shares.h"
 #include "route/item_script.h"
+#include "route/nodes/census_memo.h"
 #include "route/reach.h"
 #include "route/txn/txn_hints.h"
 #include "types/nodes.h"
@@ -81,14 +84,18 @@ static struct txn_row *row_add(struct txn_overlay *o, unsigned db, const struct 
     return row;
 }
 
-static struct txn_row *node_add(struct txn_overlay *o, const struct key *key)
+unsigned txn_overlay_db(const struct txn_overlay *o, uint32_t incarnation)
 {
     uint64_t dbs = o->opened.dbs;
-    while (dbs != 0 &&
-           o->opened.spaces.incarnation[__builtin_ctzll(dbs)] != key->keyspace - ROW_KEYSPACE_NODES)
+    while (dbs != 0 && o->opened.spaces.incarnation[__builtin_ctzll(dbs)] != incarnation)
         dbs &= dbs - 1;
-    CHECK(dbs != 0); /* its head is a row here */
-    struct txn_row *row = row_add(o, (unsigned)__builtin_ctzll(dbs), key);
+    CHECK(dbs != 0);
+    return (unsigned)__builtin_ctzll(dbs);
+}
+
+static struct txn_row *node_add(struct txn_overlay *o, const struct key *key)
+{
+    struct txn_row *row = row_add(o, txn_overlay_db(o, key->keyspace - ROW_KEYSPACE_NODES), key);
     row->node = true;
     return row;
 }
@@ -288,6 +295,8 @@ void txn_overlay_free(struct txn_overlay *o)
     for (unsigned i = 0; i < txn_overlay_count(o); i++)
         row_free(txn_overlay_row(o, i));
     overlay_free(o->writes);
+    key_lists_free(&o->key_lists);
+    census_memo_free(o->census);
     notices_free(&o->notices);
     map_free(o->by_name);
     buffer_free(&o->rows);
@@ -369,6 +378,7 @@ struct run {
     struct reader conditions, commands; /* those that come next */
     uint64_t hits, misses;              /* the shard's counters before the run */
     bool missed;
+    bool guesses; /* the command at hand has missed a row, and so goes on with a made-up value */
     bool stopped; /* no further command runs */
 };
 
@@ -380,7 +390,7 @@ static struct txn_overlay *overlay_of(struct overlay_rows *rows)
 static int row_read(struct overlay_rows *rows, const struct txn_row *row, struct record *ret_record)
 {
     if (row == NULL || !row->known) {
-        rows->missed = true;
+        rows->missed = container_of(rows, struct run, rows)->guesses = true;
         return ST_NOTFOUND;
     }
     *ret_record = row->record;
@@ -429,12 +439,44 @@ static const char *below_key(struct overlay_rows *rows, unsigned db, struct slic
            "is not";
 }
 
-/* A transaction can't lock absent names. After a miss, the script may have come here by a guess. */
+/* A pattern or channel that is built from a guess is not worth asking for. */
+static bool only_looks(struct overlay_rows *rows)
+{
+    return container_of(rows, struct run, rows)->guesses || rows->place.scouts;
+}
+
 static int below_list(struct overlay_rows *rows, const struct key_query *query,
                       struct key_page *ret_page)
 {
-    overlay_of(rows)->lists |= !rows->missed && !rows->place.scouts;
-    return ST_DENIED;
+    struct txn_overlay *o = overlay_of(rows);
+    const struct key_query all = {.keyspace = query->keyspace,
+                                  .pattern = query->pattern,
+                                  .fed = true,
+                                  .looks = only_looks(rows)};
+    o->lists |= query->partition >= 0 && !rows->missed && !rows->place.scouts;
+    if (glob_prefix(query->pattern).len == 0)
+        return ST_DENIED;
+    int st = key_lists_get(&o->key_lists, o->front->shard, &all, ret_page);
+    if (st == 0)
+        ret_page->from = query->from;
+    rows->missed |= st == ST_AGAIN;
+    return st;
+}
+
+static int below_read_listed(struct overlay_rows *rows, const struct key *key,
+                             struct record *ret_record)
+{
+    const struct txn_row *row = row_find(overlay_of(rows), key);
+    return row != NULL && row->known ? row_read(rows, row, ret_record) : ST_NOTFOUND;
+}
+
+static int below_census(struct overlay_rows *rows, const struct census_query *query,
+                        struct slice *ret_answers)
+{
+    struct txn_overlay *o = overlay_of(rows);
+    int st = census_memo_get(&o->census, o->front, query, only_looks(rows), ret_answers);
+    rows->missed |= st == ST_AGAIN;
+    return st;
 }
 
 static const struct overlay_below known_rows = {
@@ -443,6 +485,8 @@ static const struct overlay_below known_rows = {
     .reach = below_reach,
     .key = below_key,
     .list = below_list,
+    .read_listed = below_read_listed,
+    .census = below_census,
 };
 
 /* --- a run --- */
@@ -462,7 +506,7 @@ static void run_command(struct run *run, const struct caller *caller)
     struct machine_item item;
     struct call call;
     CHECK(machine_next_item(m, NULL, &run->overlay->opened, &run->commands, &item));
-    run->rows.missed = false;
+    run->rows.missed = run->guesses = false;
     run->rows.refusal.kind = REFUSAL_NONE;
     run->rows.place.random = &random;
     if (item.command->flags & CMD_SCRIPT)
@@ -501,6 +545,7 @@ static uint32_t run_commands(struct run *run, const struct txn_request *q, struc
     size_t first = result->len;
     uint64_t others = 2 * overlay_bytes(o->writes) + first; /* the weight of earlier requests */
     m->reply.version = q->version;
+    run->rows.asker = q->asker;
     run->rows.weight = (struct reserve_weight){.measures = o->moves_only};
     run->rows.size = (struct size_weight){0};
     run->rows.ahead = (struct tree_ahead){.bytes = &o->reruns.ahead_bytes,
@@ -665,7 +710,8 @@ bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *resu
     const struct txn_request whole = {.op = o->opened.op,
                                       .version = o->opened.version,
                                       .commands = o->opened.commands,
-                                      .caller = o->caller};
+                                      .caller = o->caller,
+                                      .asker = o->asker};
     struct run run;
     run_begin(o, now_ms, &run);
     if (o->shared != NULL)
@@ -735,6 +781,8 @@ static const struct overlay_below hinted_rows = {
     .reach = hinted_reach,
     .key = below_key,
     .list = below_list,
+    .read_listed = below_read_listed,
+    .census = below_census,
 };
 
 /* Its conditions are taken to hold. Returns false if the run has reached a limit. */

@@ -40,6 +40,7 @@ struct txn_request {    /* its conditions and commands follow those of the reque
     uint32_t commands;
     bool retried;          /* after txn_apart() */
     struct caller *caller; /* of its scripts, as in struct call */
+    uint64_t asker;        /* as in struct overlay_rows */
 };
 
 struct txn_overlay {
@@ -61,12 +62,17 @@ struct txn_overlay {
     struct reruns reruns;
 
     struct caller *caller;            /* of scripts, unless it is shared */
+    uint64_t asker;                   /* likewise */
     const struct txn_request *shared; /* NULL: all is one request */
     unsigned requests;                /* that run; a run may lower it, and so may the owner */
 
     bool moves_only; /* a disk is full: a request that adds data is refused (reserve.h) */
     bool scouted;    /* txn_overlay_scout() has added rows to this attempt */
-    bool lists;      /* a script was refused KEYS or SCAN */
+    bool lists;      /* a script has called KEYS or SCAN in a home */
+
+    /* What scripts have asked for besides rows. It is kept from one attempt to the next. */
+    struct key_list *key_lists;
+    struct census_memo *census;
 
     /* Of the last run. */
     struct overlay *writes;
@@ -88,6 +94,7 @@ void txn_overlay_free(struct txn_overlay *o);
 void txn_overlay_forget(struct txn_overlay *o); /* what was locked, read and written */
 unsigned txn_overlay_count(const struct txn_overlay *o);
 struct txn_row *txn_overlay_row(const struct txn_overlay *o, unsigned i);
+unsigned txn_overlay_db(const struct txn_overlay *o, uint32_t incarnation); /* it must have one */
 /* The record is copied. An absent row is a tombstone. */
 void txn_overlay_know(struct txn_overlay *o, struct txn_row *row, const struct record *record);
 /* After long runs, reading a whole subtree is cheaper than a run for each of its levels. This adds

@@ -5,6 +5,7 @@
  *   txn_lock.c    locks and reads rows, and runs the commands
  *   txn_commit.c  intents and the decision
  *   txn.c         ends an attempt: outcomes, errors and retries
+ *   txn_lists.c   collects the names for KEYS and SCAN of scripts
  *   txn_yield.c   hands a script over to a lane
  *   txn_peek.c    reads in two rounds, without locks
  *   txn_room.c    counts the rows in the node's budget
@@ -72,7 +73,8 @@ struct txn {
     uint64_t wanted_bytes;  /* the most memory that an attempt has needed */
     uint64_t counted_bytes; /* in the budget: wanted_bytes, or 0 while it waits for that */
     struct route *route;
-    unsigned rests; /* that it has waited for: eval_wake_us() */
+    struct txn_lists *lists; /* while they are being collected */
+    unsigned rests;          /* that it has waited for: eval_wake_us() */
     struct env_timer timer;
     void (*then)(struct txn *t);
     bool ready, driving, settled;
@@ -99,6 +101,15 @@ static inline const struct txn_request *txn_requests(const struct txn *t)
 
 void txn_set_deadlines(struct txn *t); /* counted from now */
 bool txn_peek(struct txn *t);          /* begins an attempt without locks, or returns false */
+
+/* Sends the new questions of its scripts to the other nodes. It keeps its locks meanwhile. */
+void txn_step_census(struct txn *t, void (*then)(struct txn *t));
+
+/* --- txn_lists.c --- */
+
+/* Returns false if no script waits for a list. Otherwise the attempt has ended. */
+bool txn_lists_collect(struct txn *t);
+void txn_lists_free(struct txn *t);
 
 /* --- txn_start.c --- */
 

@@ -6,6 +6,7 @@
  *
  * That is rare, because sessions reserve what recent transactions have needed before they begin. */
 #include "command/front_state.h"
+#include "route/nodes/census_memo.h"
 #include "route/reach.h"
 #include "route/txn/txn_private.h"
 
@@ -42,7 +43,8 @@ bool txn_room_keep(struct txn *t)
 {
     struct reach *r = t->front->reach;
     uint64_t bytes = ROW_COPIES * (t->overlay.key_bytes + t->overlay.node_bytes) +
-                     TXN_KEY_BYTES * txn_overlay_count(&t->overlay);
+                     TXN_KEY_BYTES * txn_overlay_count(&t->overlay) +
+                     census_memo_bytes(t->overlay.census);
     if (likely(bytes <= budget_of(t)->small_bytes) || bytes <= t->wanted_bytes)
         return true;
     t->wanted_bytes = bytes;

@@ -6,6 +6,7 @@
 #include "command/admit.h"
 #include "command/front_state.h"
 #include "group/groups.h"
+#include "route/nodes/census_memo.h"
 #include "route/reach.h"
 #include "route/reshard/reroute.h"
 
@@ -39,10 +40,12 @@ static int renew(struct txn *t)
     if (st < 0 || !changed)
         return st;
     unsigned requests = t->overlay.requests;
+    uint64_t asker = t->overlay.asker;
     txn_overlay_free(&t->overlay);
     bool opened =
         txn_overlay_open(&t->overlay, t->front, r->machine, &r->spaces, buffer_slice(&t->bytes));
     t->overlay.caller = t->caller;
+    t->overlay.asker = asker;
     if (t->requests.len > 0)
         txn_overlay_share(&t->overlay, txn_requests(t), requests);
     return opened ? 0 : ST_NOTFOUND;
@@ -97,6 +100,15 @@ static bool fails_late(struct txn *t)
         return false;
     txn_fail_text(t, TXN_LATE_TEXT);
     return true;
+}
+
+/* After a run that has asked for no row. */
+static void go_on_without_rows(struct txn *t)
+{
+    if (census_memo_waits(t->overlay.census))
+        txn_step_census(t, txn_start);
+    else if (!txn_lists_collect(t))
+        txn_fail_text(t, t->overlay.refusal); /* an EXEC of such scripts */
 }
 
 static void lock_or_refuse(struct txn *t)
@@ -154,8 +166,8 @@ void txn_start(struct txn *t)
         txn_settle_done(t);
         return;
     }
-    if (txn_overlay_count(&t->overlay) == 0) { /* an EXEC of such scripts */
-        txn_fail_text(t, t->overlay.refusal);
+    if (txn_overlay_count(&t->overlay) == 0) {
+        go_on_without_rows(t);
         return;
     }
     bool refused = !t->blind && t->overlay.refusal[0] != '\0'; /* before it had read any row */
@@ -175,6 +187,8 @@ void txn_start(struct txn *t)
         return;
     }
     if (unlikely(t->overlay.lists) && txn_try_yield(t))
+        return;
+    if (!refused && txn_lists_collect(t))
         return;
     t->id = (struct machine_txn){
         .node = t->front->reach->self,

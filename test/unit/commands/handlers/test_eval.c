@@ -135,9 +135,11 @@ static void test_keys(void **state)
     send_eval("EVAL", "return redis.call('SCAN',7)", "0");
     assert_true(contains(buffer_slice(&client->out), "begins at 0"));
     expect_eval("redis.call('SELECT',1) return redis.call('KEYS','*')", "0", "*0\r\n");
-    send_eval("EVAL", "for i = 1,65 do redis.call('KEYS','k'..i) end", "0");
+    expect_eval("for i = 1,300 do redis.call('KEYS','k'..i) end return 1", "0", ":1\r\n");
+    send_eval("EVAL", "for i = 1,9 do redis.call('KEYS',i..string.rep('k',2^20)) end", "0");
     assert_true(contains(buffer_slice(&client->out), "-ERR too many keys for a script"));
-    send_eval("EVAL", "for i = 1,65 do redis.call('SCAN',0,'MATCH','k'..i) end", "0");
+    send_eval("EVAL", "for i = 1,9 do redis.call('SCAN',0,'MATCH',i..string.rep('k',2^20)) end",
+              "0");
     assert_true(contains(buffer_slice(&client->out), "-ERR too many keys for a script"));
     fake_expect(client, "MULTI\r\n", "+OK\r\n");
     send_eval("EVAL", "return redis.call('KEYS','*')", "0");
