@@ -5,7 +5,7 @@ import http.client
 import json
 import os
 
-from daemon import Daemon
+from daemon import LOG_BYTES, Daemon
 from programs import need_packages
 from report import WAIT_S, check
 from server import free_port, remove_dir
@@ -26,10 +26,8 @@ http {
     }
     server {
         listen 127.0.0.1:%(port)d;
-        nchan_redis_pass store;
-        nchan_channel_id room;
-        location = /pub { nchan_publisher; }
-        location = /sub { nchan_subscriber eventsource; }
+        location = /pub { nchan_publisher; nchan_channel_id room; nchan_redis_pass store; }
+        location = /sub { nchan_subscriber eventsource; nchan_channel_id room; nchan_redis_pass store; }
     }
 }
 """
@@ -56,6 +54,10 @@ class Nchan(Daemon):
     def __exit__(self, *exc):
         self.kill()
         remove_dir(self.folder)
+
+    def log_text(self):
+        with open(self.log_path, encoding="utf-8", errors="replace") as log:
+            return log.read()[-LOG_BYTES:]
 
     @contextlib.contextmanager
     def _request(self, method, path, accept="text/json", body=None):
