@@ -33,7 +33,7 @@ These differences are the most likely to break a program:
 - **Missing features.** Modules, Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) and its debugging (`SCRIPT DEBUG`, `PFDEBUG`) get an error.
 - **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB,
   a value 64 MiB, and the writes of a request in a cluster up to 64 MiB (60 MiB for a script or transaction).
-- **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`, and in a cluster's scripts without `PARTITIONS 1`. No script may call `DBSIZE` or `FLUSHDB`.
+- **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`. In a cluster's scripts without `PARTITIONS 1` they need [a fixed prefix](scripts.md#listing-keys). No script may call `DBSIZE` or `FLUSHDB`.
 - **Atomicity and order.** In a cluster `MGET` and `DEL` are atomic only within each partition, unless the keyspace is
   [`ATOMIC`](keyspaces.md#atomic-mget-exists-and-del). Pipelined commands on different keys
   [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.

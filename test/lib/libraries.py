@@ -100,9 +100,6 @@ ALSO_NEEDED = {
     "libraries/debian.php": ["php-illuminate-cache", "php-predis"],
 }
 
-# These run scripts with KEYS or SCAN, which a cluster refuses in a spread keyspace.
-ALONE = {"Flask-Limiter: reset()"}
-
 HEAD = """# Libraries on top of Redis
 
 These %d libraries run unchanged on a single node and on a cluster of three nodes. Many of the npm libraries are also tested with
@@ -146,13 +143,13 @@ def listed(libraries):
 
 
 def document():
-    """Returns the text of docs/reference/libraries.md: a row per purpose, then the parts that don't work with spread keys."""
+    """Returns the text of docs/reference/libraries.md: a row per purpose."""
     firsts = {whole(library): library for library in reversed(LIBRARIES)}.values()
     text = HEAD % len(firsts)
     for kind in sorted({library.kind for library in firsts}):
         row = [library for library in firsts if library.kind == kind]
         text += "| %s | %s | %s |\n" % (kind, listed(each for each in row if not each.package), listed(each for each in row if each.package))
-    return text + "".join("\n%s's `%s` needs a single node, or `PARTITIONS 1`.\n" % tuple(name.split(": ")) for name in sorted(ALONE))
+    return text
 
 
 def without_debian(text):

@@ -20,8 +20,9 @@
 #define HEAD_BYTES      13 /* u32 length | u64 expire_ms | u8 type, before each name */
 /* Limit on a script's patterns, each of which counts LIST_BYTES beside its text. While a list
  * exists, each write of its shards is matched against it. */
-#define PATTERNS_BYTES_MAX (UINT64_C(8) << 20)
-#define LIST_BYTES         1024
+#define PATTERNS_BYTES_MAX   (UINT64_C(8) << 20)
+#define LIST_BYTES           1024
+#define FED_PREFIX_BYTES_MAX 1024 /* its range is sent to every partition */
 
 struct part { /* one shard's part of a list; used by its thread or while it is held */
     struct env_task task;
@@ -379,8 +380,11 @@ static struct slice start_of(const struct key_query *q)
 static void range_set(struct key_list *list, const struct key_query *q)
 {
     struct buffer *end = &list->end;
-    buffer_append_slice(&list->from, start_of(q));
-    buffer_append_slice(end, glob_prefix(q->pattern));
+    struct slice prefix = glob_prefix(q->pattern);
+    if (q->fed && prefix.len > FED_PREFIX_BYTES_MAX)
+        prefix.len = FED_PREFIX_BYTES_MAX;
+    buffer_append_slice(&list->from, q->fed ? prefix : start_of(q));
+    buffer_append_slice(end, prefix);
     while (end->len > 0 && ++end->data[end->len - 1] == 0)
         end->len--;
 }

@@ -32,12 +32,6 @@ bool census_ask(struct survey *v, uint8_t question, struct slice items)
     return survey_wait(v);
 }
 
-void census_add(uint64_t *sums, size_t count, struct slice answer)
-{
-    for (size_t i = 0; answer.len == 4 * count && i < count; i++)
-        sums[i] += bytes_get_u32(answer.data + 4 * i);
-}
-
 /* --- a call that waits for the answers --- */
 
 static struct census *census_create(struct call *c, const struct survey_ops *ops, size_t sums,

@@ -19,6 +19,7 @@
 
 #include <stdint.h>
 
+#include "base/bytes.h"
 #include "command/relay_ops.h"
 #include "route/nodes/survey.h"
 
@@ -36,7 +37,11 @@
 /* Sends the question. Returns what survey_wait() does. */
 bool census_ask(struct survey *v, uint8_t question, struct slice items);
 /* Adds an answer of `count` numbers to `sums`. Ignores one of another length. */
-void census_add(uint64_t *sums, size_t count, struct slice answer);
+static inline void census_add(uint64_t *sums, size_t count, struct slice answer)
+{
+    for (size_t i = 0; answer.len == 4 * count && i < count; i++)
+        sums[i] += bytes_get_u32(answer.data + 4 * i);
+}
 
 /* Replies, now or later, with the counts for the channels from argv[2] on. Needs c->pending. */
 void census_numsub(struct call *c, enum topic_kind kind);
