@@ -188,7 +188,7 @@ void txn_start(struct txn *t)
     }
     if (unlikely(t->overlay.lists) && txn_try_yield(t))
         return;
-    if (!refused && txn_lists_collect(t))
+    if (!refused && t->yields == 0 && txn_lists_collect(t)) /* a lane collects its own */
         return;
     t->id = (struct machine_txn){
         .node = t->front->reach->self,
