@@ -50,6 +50,7 @@ const struct workload *const workloads[] = {
     &workload_busy,
     &workload_home,
     &workload_atomic,
+    &workload_reorder,
     &workload_reshard,
     &workload_reshard_drills,
     &workload_tracking,

@@ -4,7 +4,7 @@
  * The workload `etcd` is the same run with the clients of etcd_clients.h instead.
  * So is `limits`, with those of limits_clients.h, and with nodes that use CPU time.
  * So is `home`, with those of home_clients.h, and `atomic`, with those of atomic_clients.h.
- * So is `cache`, with those of cache_clients.h.
+ * So is `cache`, with those of cache_clients.h, and `reorder`, with those of reorder_clients.h.
  * The workload `deferred` is `queue` on a standalone node, plus the clients of deferred_client.h.
  * The workload `edits` is `queue`, plus the clients of edits_client.h.
  *
@@ -31,6 +31,7 @@
 #include "sim/cluster/queue_bulk.h"
 #include "sim/cluster/queue_jobs.h"
 #include "sim/cluster/queue_serial.h"
+#include "sim/cluster/reorder_clients.h"
 #include "sim/node/cluster_damage.h"
 #include "sim/world/faults.h"
 
@@ -59,13 +60,14 @@ struct run {
     struct edits_client editors[3];
     unsigned editor_count;
     struct queue_serial *serial;
-    struct etcd_clients *etcd;     /* NULL except in the workload `etcd` */
-    struct feed_clients *feed;     /* NULL except in the workload `feed` */
-    struct home_clients *home;     /* NULL except in the workload `home` */
-    struct atomic_clients *atomic; /* NULL except in the workload `atomic` */
-    struct limits_clients *limits; /* NULL except in the workload `limits` */
-    struct cache_clients *cache;   /* NULL except in the workload `cache` */
-    uint64_t phase_us;             /* when the phase began */
+    struct etcd_clients *etcd;       /* NULL except in the workload `etcd` */
+    struct feed_clients *feed;       /* NULL except in the workload `feed` */
+    struct home_clients *home;       /* NULL except in the workload `home` */
+    struct atomic_clients *atomic;   /* NULL except in the workload `atomic` */
+    struct limits_clients *limits;   /* NULL except in the workload `limits` */
+    struct cache_clients *cache;     /* NULL except in the workload `cache` */
+    struct reorder_clients *reorder; /* NULL except in the workload `reorder` */
+    uint64_t phase_us;               /* when the phase began */
 };
 
 static const struct net_rates lossless = {.delay_min_us = 100, .delay_mean_us = 1000};
@@ -120,6 +122,12 @@ static void begin_home(struct run *r)
 static void begin_atomic(struct run *r)
 {
     r->atomic = atomic_clients_new(&r->scene);
+}
+
+static void begin_reorder(struct run *r)
+{
+    r->sim.reorders = true;
+    r->reorder = reorder_clients_new(&r->scene);
 }
 
 static void begin_queue(struct run *r)
@@ -184,6 +192,10 @@ static void end_clients(struct run *r)
         atomic_clients_free(r->atomic);
         return;
     }
+    if (r->reorder != NULL) {
+        reorder_clients_free(r->reorder);
+        return;
+    }
     if (r->feed != NULL) {
         feed_clients_free(r->feed);
         return;
@@ -212,7 +224,7 @@ static void *create(void (*begin_clients)(struct run *r), struct world *w, struc
     scene->standalone = queue_draw(scene, 4) == 0 && !world_reshards(w);
     scene->homed =
         queue_draw(scene, 2) == 0 || begin_clients == begin_etcd || begin_clients == begin_home;
-    if (begin_clients == begin_atomic)
+    if (begin_clients == begin_atomic || begin_clients == begin_reorder)
         scene->standalone = scene->homed = false;
     scene->standalone |= begin_clients == begin_deferred;
     scene->serial_only = queue_draw(scene, 6) == 0;
@@ -296,6 +308,8 @@ static bool phase_is_over(struct run *r, uint64_t lasts_us)
         return home_clients_ready(r->home);
     if (r->atomic != NULL && r->scene.phase != QUEUE_BUSY)
         return atomic_clients_ready(r->atomic);
+    if (r->reorder != NULL && r->scene.phase != QUEUE_BUSY)
+        return reorder_clients_ready(r->reorder);
     if (r->cache != NULL && r->scene.phase != QUEUE_BUSY)
         return lasts_us > SETTLE_US && cache_clients_ready(r->cache);
     switch (r->scene.phase) {
@@ -415,6 +429,8 @@ WORKLOAD(home, 300, finished,
          "pipelines, and scripts that list keys, with PARTITIONS 1 on one node or three");
 WORKLOAD(atomic, 300, finished,
          "MGET, EXISTS and DEL across the partitions of an ATOMIC keyspace, on three nodes");
+WORKLOAD(reorder, 300, finished,
+         "pipelined EXECs and scripts on spread keys with pipeline-reorder, on three nodes");
 WORKLOAD(cache, 300, finished, "a keyspace that evicts, on one node or three");
 WORKLOAD(feed, 100, feed_finished, "mirrors by snapshot and change feed, on one node or three");
 WORKLOAD(limits, 300, finished,

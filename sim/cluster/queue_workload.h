@@ -9,6 +9,7 @@ extern const struct workload workload_deferred;
 extern const struct workload workload_etcd;
 extern const struct workload workload_home;
 extern const struct workload workload_atomic;
+extern const struct workload workload_reorder;
 extern const struct workload workload_feed;
 extern const struct workload workload_cache;
 extern const struct workload workload_limits;

@@ -291,6 +291,7 @@ static int host_start(struct process *p)
     process_env(p)->ops = &h->tapped;
     h->settings = settings_new();
     h->settings->debug_tiny_nodes = h->sim->tiny_nodes;
+    h->settings->pipeline_reorder = h->sim->reorders;
     h->settings->log_bytes_max = (int64_t)h->sim->log_bytes_max;
     if (h->sim->limits.value_bytes != 0) {
         h->settings->value_bytes_max = h->sim->limits.value_bytes;

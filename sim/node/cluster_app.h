@@ -95,6 +95,7 @@ struct cluster_sim {
     bool heals;                     /* tiers have a tier_damage (sim/world/tier.h) */
     bool probes;                    /* nodes look for a slow one, as in torcd */
     bool tiny_nodes;                /* the setting debug-tiny-nodes */
+    bool reorders;                  /* the setting pipeline-reorder */
     const char *etcd_keyspace;      /* that setting; NULL: nodes have no gRPC port */
     bool clock_reserved;            /* stamps are reserved ahead, as on real disks */
     bool commands;    /* no `machine`: nodes have sessions, and apply what torcd applies */

@@ -162,7 +162,8 @@ static const struct topic {
     {"Process", "shards io-threads io-backend shutdown-timeout", NULL},
     {"Limits",
      "key-bytes-max value-bytes-max multi-bytes-max cluster-command-bytes-max proto-max-bulk-len "
-     "query-buffer-bytes client-output-buffer-limit pipelined-commands-max script-time-max "
+     "query-buffer-bytes client-output-buffer-limit pipelined-commands-max pipeline-reorder "
+     "script-time-max "
      "script-memory-max script-cache-bytes pubsub-patterns-max pubsub-subscriptions-max "
      "tracking-table-max-keys",
      NULL},

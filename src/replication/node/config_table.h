@@ -215,6 +215,9 @@
     X(INT, pipelined_commands_max, "pipelined-commands-max", NULL, "128", 1, 65536, NULL, LIVE,    \
       "commands of one client that are executed before others get their turn, or wait for other "  \
       "shards; further ones wait unread")                                                          \
+    X(BOOL, pipeline_reorder, "pipeline-reorder", NULL, "no", 0, 0, NULL, LIVE,                    \
+      "in a cluster, a pipelined EXEC or script with keys of one partition keeps its order only "  \
+      "within that partition, so that many share a round trip")                                    \
     X(BYTES, multi_bytes_max, "multi-bytes-max", NULL, "64mb", 1 << 16, INT64_MAX, NULL, LIVE,     \
       "arguments queued by one MULTI. Unless it is given, at most an eighth of the machine's "     \
       "memory")                                                                                    \

@@ -1,8 +1,8 @@
-/* Pipelined MULTIs of a home. They travel with their connection's adjacent requests, instead of
- * waiting for a commit each.
+/* Pipelined MULTIs of a home, or of one partition each with pipeline-reorder (relay_reorder.h).
+ * They travel with their connection's adjacent requests, instead of waiting for a commit each.
  *
- * Each EXEC remains one request, with its own limits and outcome. All requests of such a relay are
- * for the home's partition, so the route keeps their order. The replies to MULTI and to the queued
+ * Each EXEC remains one request, with its own limits and outcome. The route keeps the order within
+ * a partition, which in a home is that of all requests. The replies to MULTI and to the queued
  * commands wait in the gather. At EXEC the queue moves from the session to the relay, which counts
  * it in the node's budget until the relay ends.
  *
@@ -10,7 +10,7 @@
  * - has a script, or a command that has no key or uses another database
  * - is long, numbered or tracked, or depends on WATCH
  * - is shown by MONITOR, whose lines would be out of order.
- * It also waits for earlier scripts, which may queue for longer than its timeout.
+ * It also waits for earlier scripts of its partition, which may queue for longer than its timeout.
  *
  * The leader may refuse one request and run the next. So a push waits for earlier EXECs, and an
  * EXEC with a push waits for earlier writes that have none.

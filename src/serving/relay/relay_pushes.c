@@ -19,7 +19,8 @@ static bool only_reads(const struct command *push, bool one_key)
 
 static bool may_write(const struct command *cmd)
 {
-    return (cmd->flags & CMD_WRITE) || (cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT;
+    return (cmd->flags & CMD_WRITE) || ((cmd->flags & (CMD_SCRIPT | CMD_READONLY)) == CMD_SCRIPT &&
+                                        !PLANTED(reorder_push_passes_script));
 }
 
 static const struct relay_answer *answer_of(const struct relay *y,
@@ -116,7 +117,7 @@ bool relay_exec_pushes(const struct session *s)
 {
     bool found = false;
     multi_each(s, find_push, &found);
-    return found;
+    return found && !PLANTED(reorder_exec_push_early);
 }
 
 bool relay_push_refused(const struct session *s, struct call *c)

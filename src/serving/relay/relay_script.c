@@ -3,7 +3,8 @@
  * transactions, here (route/txn/txn.h) or in the keyspace's lane (relay_spread.c).
  *
  * A script may use any key. So other requests are sent with it only if they are for its partition,
- * where the lane keeps their order. It never overlaps with the connection's other requests.
+ * where the lane keeps their order. It never overlaps with the connection's other requests, except
+ * with pipeline-reorder (relay_reorder.h).
  *
  * A lane can't track reads for CLIENT TRACKING, so a tracked script starts as a transaction here.
  * If that yields to the lane, the client's whole cache is invalidated after the reply. */
@@ -15,6 +16,7 @@
 #include "command/dispatch.h"
 #include "command/tracking/tracker.h"
 #include "relay/relay_private.h"
+#include "relay/relay_reorder.h"
 #include "route/lane/lane_request.h"
 #include "route/nodes/script_nodes.h"
 #include "route/types_switch.h"
@@ -139,6 +141,7 @@ static enum verdict gather_script(struct session *s, struct call *c, uint16_t pa
     request_add(y, c, partition, spread);
     for (int i = 0; i < c->key_count; i++)
         session_touch(s, c->keys[i].key.partition);
+    y->ordered |= spread || s->request_number != 0;
     y->gather.full |= ++y->scripts >= window || !has_feature(s, WIRE_FEATURE_LANE);
     return relay_gathered(y, c);
 }
@@ -188,7 +191,8 @@ enum verdict relay_script(struct session *s, struct call *c)
     bool joins = fits && !is_tracked(c->caller) && (one || spread) &&
                  has_feature(s, WIRE_FEATURE_LANE) && eval_text(c).data != NULL &&
                  s->gather != NULL && relay_get(s)->txns == NULL &&
-                 route_only(relay_get(s)->route, partition);
+                 (route_only(relay_get(s)->route, partition) ||
+                  (one && s->request_number == 0 && relay_reorder_admits(relay_get(s))));
     if (!joins) {
         if (gather_first(s))
             return VERDICT_PARKED;

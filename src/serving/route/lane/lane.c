@@ -747,12 +747,17 @@ void lane_enter(struct serve_item *i)
 
 bool lane_keeps(const struct serve_batch *b, uint64_t now_us)
 {
-    const struct serve_item *i = b->items;
-    while (i->state == ITEM_ENDED)
-        i++;
-    CHECK(i < b->items + b->count);
-    bool moves = now_us < serve_part(i)->lane_moved_us + timing_command_us(b->front->node);
-    return i->lane.enters && now_us < b->last_us && (moves || i->state == ITEM_SHARES);
+    uint64_t seen[(UINT16_MAX + 1) / 64] = {0}; /* partitions, a bit each */
+    for (const struct serve_item *i = b->items; i < b->items + b->count; i++) {
+        uint16_t partition = i->request.partition;
+        if (i->state == ITEM_ENDED || (seen[partition / 64] >> partition % 64 & 1))
+            continue;
+        seen[partition / 64] |= UINT64_C(1) << partition % 64;
+        bool moves = now_us < serve_part(i)->lane_moved_us + timing_command_us(b->front->node);
+        if (i->lane.enters && (moves || i->state == ITEM_SHARES))
+            return now_us < b->last_us;
+    }
+    return false;
 }
 
 /* A former leader may not learn the outcome of its batch in flight for a long time. That batch may

@@ -79,7 +79,7 @@ bool lane_may_run(const struct serve_item *i, const struct lane_request *q);
 struct serve_item *lane_follower(const struct serve_item *i, struct lane_request *ret_request);
 /* Whether a plain write or a LOCK has to wait for a lane; serve_unblock() ends that. */
 bool lane_goes_first(const struct serve_item *i);
-/* Whether a batch may wait past its deadline, because a lane of its partition is making
+/* Whether a batch may wait past its deadline, because the lane of one of its partitions is making
  * progress. */
 bool lane_keeps(const struct serve_batch *b, uint64_t now_us);
 /* Ends queued items with SERVE_MOVED if this shard no longer leads their group. */
