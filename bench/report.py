@@ -5,6 +5,7 @@ import statistics
 import textwrap
 import typing
 
+from layouts import SHARDS, SPREAD
 from move import CATCH_UP_S_MAX, CAUGHT_UP_MS
 from parts import Figures, Result
 from ratios import by_cpu_ratio, cpu_ratio, cpu_us, fastest_peer, median, median_round, paired, to_fastest_peer
@@ -187,6 +188,24 @@ def transactions(part: Result) -> Blocks:
                  all clients connect to one node: the leader, if there is only one. The peer is a
                  primary with two asynchronous replicas and `appendfsync always`. At depth 32 there are two clients."""),
             *costs(part, [(first, peer), *((name, first) for name in variants)])]
+
+
+def layouts(part: Result) -> Blocks:
+    rows = []
+    for case in part["cases"]:
+        peer = list(case["rounds"].values())[-1]
+        for name, rounds in case["rounds"].items():
+            counts = [] if rounds is peer else [cpu_ratio(rounds, peer).text(), *(f"{median(rounds, one):.2f}" for one in ("frames", "syncs"))]
+            rows.append([case["title"], name, f"{median(rounds):,.0f}", f"{cpu_us(rounds):,.1f}", *(counts or [""] * 3)])
+    sets = part["cases"][0]["rounds"]
+    return [text(f"""Keys are spread over 256 partitions, or are in a [home](../one-redis.md). [One leader](membership.md#one-leading-node)
+                 has spread keys, too. Nodes have one shard unless stated. The peer is a primary with two asynchronous replicas.
+                 There are {part['keys']:,} keys. `torc bench` sends each `SET` to its key's leader. The other loads go to one node: the
+                 leader, if there is only one. Each `MULTI` and script calls `INCR` and `EXPIRE` on one key; `valkey-benchmark` sends them on
+                 {part['clients']} connections, at depth {part['depth']}. Frames between nodes, gossip included, and syncs of the log
+                 are sums over the nodes."""),
+            table(["Load", "Servers", "Requests/s", "CPU µs", "CPU÷peer (range)", "Frames a request", "Syncs a request"], rows, labels=2),
+            text(f"With four shards, `SET` takes {cpu_ratio(sets[SHARDS], sets[SPREAD]).text()} times the CPU of one shard. {rounds_line(part)}")]
 
 
 def idle(part: Result) -> Blocks:
@@ -521,7 +540,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "disk-writes": ("Bytes written to disk", disk_writes), "export": ("Export", export),
     "loads": ("Durability, TLS and scripts", other_loads), "cluster": ("Three nodes", three_nodes),
     "replication": ("The cost of replication", replication), "transactions": ("Transactions across partitions", transactions),
-    "idle": ("Idle clusters", idle), "nodes": ("From 3 to 30 nodes", by_nodes),
+    "layouts": ("Ways to run three nodes", layouts), "idle": ("Idle clusters", idle), "nodes": ("From 3 to 30 nodes", by_nodes),
     "failover": ("Failover", failover), "memory": ("Memory and restart", memory),
     "latency": ("Tail latency", tail_latency), "operations": ("Backups", operations),
     "types": ("Collections", types), "trees": ("Pipelined writes of collections", trees), "beyond": ("Beyond memory", beyond_memory),

@@ -286,8 +286,8 @@ class TorcCluster(Server):
 class TorcWithOneLeader(TorcCluster):
     """Node 0 is alone in the leader-zone."""
 
-    def __init__(self, programs: Programs, name: str) -> None:
-        super().__init__(programs, name=name)
+    def __init__(self, programs: Programs, *flags: str, name: str) -> None:
+        super().__init__(programs, *flags, name=name)
         for node, command in enumerate(self.commands):
             command += ["--zone", f"zone{node}"]
 
