@@ -18,6 +18,7 @@
 #include "command/access/auth.h"
 #include "command/backlog.h"
 #include "command/front.h"
+#include "command/front_state.h"
 #include "command/only_reads.h"
 #include "command/session.h"
 #include "net/loop.h"
@@ -33,6 +34,7 @@
 #define TICK_PARTS       10 /* a second */
 #define STALL_TICKS      2  /* to read what arrived while the thread stalled */
 #define KEEPALIVE_PROBES 3
+#define LINGER_US        3000000
 #define PUSHES_A_TURN    512     /* a write of some 3 us each */
 #define STALL_US         1000000 /* a client that takes no byte for so long has stopped reading */
 #define STALL_LONG_US    5000000 /* by then all that stopped at the same time have been noticed */
@@ -64,6 +66,11 @@ struct conn {
     bool output_full; /* the session waits for output to drain */
     bool heard;       /* its first bytes have come */
     bool is_unix;
+    /* It may be closed as stranded, in the middle of a pipeline. A close with unread input resets
+     * the connection, which loses replies. So its input is discarded once it is finishing, until
+     * the client closes too, or LINGER_US after the last reply. */
+    bool lingers;
+    uint64_t ended_us;        /* if it lingers: when its last reply left; 0: not yet */
     uint64_t input_us;        /* if is_unix: when its last bytes arrived */
     uint64_t output_bytes;    /* as counted in the metric client_output_bytes */
     bool room_made;           /* it was held back, and its session has not been told of the room */
@@ -309,11 +316,16 @@ static void receive_backlog(struct conn *c)
 
 static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_len)
 {
+    static _Thread_local uint8_t discarded[4096];
     struct conn *c = container_of(socket, struct conn, socket);
-    if (unlikely(c->awaited.receives))
+    if (unlikely(c->lingers && c->finishing)) {
+        *ret_data = discarded;
+        *ret_len = sizeof(discarded);
+    } else if (unlikely(c->awaited.receives)) {
         backlog_space(c->session, ret_data, ret_len);
-    else
+    } else {
         session_space(c->session, ret_data, ret_len);
+    }
 }
 
 /* What comes first over TLS comes behind the handshake. */
@@ -350,6 +362,11 @@ static void on_received(struct loop_socket *socket, ssize_t result)
     struct conn *c = container_of(socket, struct conn, socket);
     if (result < 0 || (unlikely(!c->heard) && result > 0 && !take_first_bytes(c, (size_t)result))) {
         conn_close(c);
+        return;
+    }
+    if (unlikely(c->lingers && c->finishing)) {
+        c->lingers = result > 0;
+        make_runnable(c);
         return;
     }
     if (result > 0) {
@@ -412,6 +429,8 @@ static void conn_run(struct conn *c)
     case SESSION_CLOSING:
         c->finishing = true;
         await_reader(c);
+        if (c->lingers && !c->socket.receiving)
+            loop_receive(c->thread->loop, &c->socket);
         break;
     case SESSION_OUTPUT_FULL:
         c->output_full = true;
@@ -442,6 +461,16 @@ void conn_run_all(struct shard_thread *t)
 
 /* --- output --- */
 
+static void conn_finish(struct conn *c)
+{
+    if (!c->lingers || c->thread->conns.draining) {
+        conn_close(c);
+    } else if (c->ended_us == 0) {
+        c->ended_us = loop_now(c->thread->loop).mono_us;
+        loop_socket_end(&c->socket);
+    }
+}
+
 /* Submits what may leave. Without that, stays listed while replies wait for a commit. */
 static void conn_flush(struct conn *c)
 {
@@ -456,7 +485,7 @@ static void conn_flush(struct conn *c)
     else if (session_output_pending(c->session) > 0)
         want_flush(c);
     else if (c->finishing)
-        conn_close(c);
+        conn_finish(c);
 }
 
 static void on_sent(struct loop_socket *socket, ssize_t result)
@@ -923,7 +952,9 @@ void conn_tick_some(struct shard_thread *t)
         struct list_node *node = list_pop_front(&t->conns.all);
         struct conn *c = list_entry(node, struct conn, link);
         list_push_back(&t->conns.all, node);
-        if (!c->socket.closing && (!session_tick(c->session) || reads_for_nobody(c)))
+        c->lingers |= t->front->stranded.since_us != 0 && !c->finishing;
+        bool over = c->ended_us != 0 && loop_now(t->loop).mono_us - c->ended_us >= LINGER_US;
+        if (!c->socket.closing && (over || !session_tick(c->session) || reads_for_nobody(c)))
             conn_close(c);
         if (!c->socket.closing)
             look_at_reading(c);

@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "command/front_state.h"
 #include "log/disk.h"
 #include "net/http1.h"
 #include "net/http2.h"
@@ -45,7 +46,8 @@ struct grpc_conn {
     struct env_timer wait;
     struct conn_ends ends;
     unsigned idle_s; /* since its last call or input; if denied, since it was accepted */
-    bool denied;
+    uint64_t connected_us;
+    bool denied, stranded;
 };
 
 struct grpc_conns {
@@ -78,7 +80,7 @@ static void conn_close(struct grpc_conn *c)
     struct shard_thread *t = c->all->thread;
     if (c->socket.closing)
         return;
-    if (sever_remove(&t->sockets, &c->sever))
+    if (sever_remove(&t->sockets, &c->sever) || c->stranded)
         metrics_add(&t->metrics->stranded_disconnections, 1);
     loop_socket_close(t->loop, &c->socket);
 }
@@ -284,6 +286,7 @@ static void on_accepted(struct loop_listener *listener, int fd)
     c->all = all;
     c->wait.fire = on_waited;
     c->ends = ends;
+    c->connected_us = loop_now(t->loop).mono_us;
     c->denied = denied;
     all->denied += denied;
     list_node_init(&c->output_link);
@@ -306,7 +309,17 @@ static void stop_listening(struct grpc_conns *all)
 
 /* --- the set of connections --- */
 
-/* A connection that times out gets a GOAWAY, and is closed a second later at the latest. */
+/* The disk hangs, but this thread still runs, so the watchdog leaves its connections alone. */
+static bool is_stranded(const struct grpc_conn *c)
+{
+    const struct shard_thread *t = c->all->thread;
+    uint64_t since_us = t->front->stranded.since_us;
+    return since_us != 0 && node_disk_hung(t->shared->node) &&
+           loop_now(t->loop).mono_us >= stranded_due_us(since_us, c->connected_us);
+}
+
+/* A connection that times out or is stranded gets a GOAWAY, and is closed a second later at the
+ * latest. */
 static void conn_tick(struct grpc_conn *c, uint64_t timeout_s)
 {
     uint64_t most_s = c->denied ? DENIED_S : timeout_s;
@@ -318,9 +331,12 @@ static void conn_tick(struct grpc_conn *c, uint64_t timeout_s)
     else if (c->http2 == NULL || !http2_has_begun(c->http2))
         c->preface_s++;
     c->idle_s = counts ? c->idle_s + 1 : 0;
-    if (c->idle_s > most_s + 1 || c->preface_s > PREFACE_S)
+    if (c->idle_s > most_s + 1 || c->preface_s > PREFACE_S || c->stranded) {
         conn_close(c);
-    else if (c->idle_s > most_s)
+        return;
+    }
+    c->stranded = is_stranded(c);
+    if (c->idle_s > most_s || c->stranded)
         conn_drain(c);
 }
 
