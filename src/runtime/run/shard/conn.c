@@ -68,7 +68,7 @@ struct conn {
     bool is_unix;
     /* It may be closed as stranded, in the middle of a pipeline. A close with unread input resets
      * the connection, which loses replies. So its input is discarded once it is finishing, until
-     * the client closes too, or LINGER_US after the last reply. */
+     * the client closes too, or has had time to read. */
     bool lingers;
     uint64_t ended_us;        /* if it lingers: when its last reply left; 0: not yet */
     uint64_t input_us;        /* if is_unix: when its last bytes arrived */
@@ -939,6 +939,14 @@ static bool reads_for_nobody(struct conn *c)
            peer_is_gone(c->socket.fd);
 }
 
+static bool has_lingered(const struct conn *c)
+{
+    if (likely(c->ended_us == 0))
+        return false;
+    bool delivered = bytes_taken(c) == session_output_sent(c->session);
+    return loop_now(c->thread->loop).mono_us - c->ended_us >= (delivered ? LINGER_US : DEAF_US_MAX);
+}
+
 void conn_tick_some(struct shard_thread *t)
 {
     if (unlikely(atomic_load_explicit(&t->shared->stands_in, memory_order_relaxed)))
@@ -953,8 +961,8 @@ void conn_tick_some(struct shard_thread *t)
         struct conn *c = list_entry(node, struct conn, link);
         list_push_back(&t->conns.all, node);
         c->lingers |= t->front->stranded.since_us != 0 && !c->finishing;
-        bool over = c->ended_us != 0 && loop_now(t->loop).mono_us - c->ended_us >= LINGER_US;
-        if (!c->socket.closing && (over || !session_tick(c->session) || reads_for_nobody(c)))
+        if (!c->socket.closing &&
+            (has_lingered(c) || !session_tick(c->session) || reads_for_nobody(c)))
             conn_close(c);
         if (!c->socket.closing)
             look_at_reading(c);
