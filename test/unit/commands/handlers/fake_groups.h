@@ -29,6 +29,11 @@ struct group *groups_find(const struct groups *gs, uint32_t group)
 }
 
 /* No keyspace of MODE quorum has replicas here. */
+void groups_tell(struct groups *gs, uint64_t node, const struct raft_message *message)
+{
+    /* No other node exists, so the message is lost. */
+}
+
 struct quorum *quorums_find(const struct groups *gs, uint32_t place)
 {
     return NULL;
