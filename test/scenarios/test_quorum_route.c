@@ -60,14 +60,18 @@ static void test_levels_arrive(void **state)
     }
 }
 
+static uint64_t reads_of(unsigned node)
+{
+    struct engine_stats stats;
+    engine_stats(host_of(&rig, node)->on.engine, &stats);
+    return stats.hits + stats.misses;
+}
+
 static uint64_t reads_of_all(void)
 {
     uint64_t reads = 0;
-    for (unsigned i = 1; i <= NODES; i++) {
-        struct engine_stats stats;
-        engine_stats(host_of(&rig, i)->on.engine, &stats);
-        reads += stats.hits + stats.misses;
-    }
+    for (unsigned i = 1; i <= NODES; i++)
+        reads += reads_of(i);
     return reads;
 }
 
@@ -216,13 +220,76 @@ static void test_late_owner_is_avoided(void **state)
     client_free(c);
 }
 
+static void call_slow(unsigned node)
+{
+    for (unsigned i = 1; i <= NODES; i++) {
+        const struct cluster_view *view = host_of(&rig, i)->on.shard->view;
+        for (unsigned n = 0; n < view->peer_count; n++)
+            view->peers[n].slow = view->peers[n].node == node;
+    }
+}
+
+/* Runs `command` on keys of all partitions. */
+static void expect_of_keys(unsigned node, const char *command, const char *rest, const char *reply)
+{
+    struct client *c = client_in_quorum(&rig, node);
+    for (unsigned key = 0; key < 30; key++) {
+        char line[64];
+        snprintf(line, sizeof(line), "%s k%u%s", command, key, rest);
+        client_expect(c, line, reply);
+    }
+    client_free(c);
+}
+
+/* Neither as a coordinator nor by one, unless the read needs it. */
+static void test_slow_owner_is_asked_last(void **state)
+{
+    expect_of_keys(1, "AT all SET", " v", "+OK\r\n");
+    for (unsigned slow = 1; slow < NODES; slow++) {
+        call_slow(slow);
+        uint64_t before = reads_of(slow);
+        for (unsigned i = 1; i <= NODES; i++)
+            if (i != slow)
+                expect_of_keys(i, "GET", "", "$1\r\nv\r\n");
+        assert_int_equal(reads_of(slow), before);
+        expect_of_keys(NODES, "AT all GET", "", "$1\r\nv\r\n");
+        assert_int_equal(reads_of(slow), before + 30);
+    }
+    process_die(rig.p[2], PROCESS_KILL);
+    rig_run(&rig, 100000);
+    uint64_t began_us = world_now_us(rig.world);
+    expect_of_keys(1, "GET", "", "$1\r\nv\r\n");
+    assert_in_range(world_now_us(rig.world) - began_us, 0, 30 * 20000); /* none asked twice */
+}
+
+static void test_slow_owner_is_repaired(void **state)
+{
+    call_slow(3);
+    expect_of_keys(1, "AT all SET", " v", "+OK\r\n");
+    net_block(rig.net, 1, 3);
+    net_block(rig.net, 2, 3);
+    expect_of_keys(1, "SET", " w", "+OK\r\n");
+    rig_run(&rig, 10000000);
+    expect_of_keys(3, "AT one GET", "", "$1\r\nv\r\n");
+    net_heal(rig.net);
+    rig_run(&rig, 5000000);
+    expect_of_keys(3, "AT one GET", "", "$1\r\nw\r\n");
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_levels_arrive), TEST(test_reads_counted),         TEST(test_many_keys),
-        TEST(test_needs_strong),  TEST(test_transaction),           TEST(test_strong_keyspaces),
-        TEST(test_nobody_there),  TEST(test_late_owner_is_avoided),
+        TEST(test_levels_arrive),
+        TEST(test_reads_counted),
+        TEST(test_many_keys),
+        TEST(test_needs_strong),
+        TEST(test_transaction),
+        TEST(test_strong_keyspaces),
+        TEST(test_nobody_there),
+        TEST(test_late_owner_is_avoided),
+        TEST(test_slow_owner_is_asked_last),
+        TEST(test_slow_owner_is_repaired),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

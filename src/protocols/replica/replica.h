@@ -146,6 +146,8 @@ struct replica_ops {
     void (*send)(void *ctx, const struct raft_message *message);
     /* Whether another owner's node can be reached, as far as is known; NULL: always. */
     bool (*there)(void *ctx, uint64_t replica);
+    /* Whether that owner answers late, so that reads ask it last; NULL: never. */
+    bool (*slow)(void *ctx, uint64_t replica);
     /* Allows purging tombstones and expired records up to this stamp. May be NULL. */
     void (*purge)(void *ctx, uint64_t stamp);
     /* A write to the keyspace lost against a concurrent one, and needs a ledger row of `bytes`

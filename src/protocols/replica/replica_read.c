@@ -4,6 +4,9 @@
  * have answered, including itself, it merges the records. If fewer than `need` have the result, it
  * is sent to them first (read repair). So a later read never returns anything older.
  *
+ * At first it asks only as many owners as it needs, and one that is known to be slow last. Writes
+ * and catch-up reach such an owner like any other, so it stays current without reads.
+ *
  * A replica in doubt reports that, and does not count. If the coordinator itself was in doubt, it
  * reads its record again when the doubt ends.
  *
@@ -117,6 +120,11 @@ static uint32_t look_self(const struct replica_look *l)
     return (uint32_t)(l->need <= 1 || l->heard || (l->sure && replica_answers(l->r))) << l->r->self;
 }
 
+static bool is_slow(const struct replica *r, unsigned owner)
+{
+    return r->ops->slow != NULL && r->ops->slow(r->ctx, r->owner[owner].id);
+}
+
 static void look_ask(struct replica_look *l)
 {
     struct replica *r = l->r;
@@ -137,10 +145,13 @@ static void look_ask(struct replica_look *l)
         m.q_read.versions = look_versions(best);
     }
     uint32_t asked = look_self(l);
-    for (unsigned n = 1; n < r->slots && (l->all || !replica_enough(r, asked, l->need)); n++) {
+    /* Two rounds: the first leaves out slow owners. */
+    for (unsigned n = 1; n < 2 * r->slots && (l->all || !replica_enough(r, asked, l->need)); n++) {
         unsigned i = (r->self + n) % r->slots;
-        bool counts = ((r->counts[0] | r->counts[1]) >> i & 1) != 0;
-        if (replica_counts(r, i, l->of[i].life) || !counts || (!l->all && !replica_there(r, i)))
+        bool counts = i != r->self && ((r->counts[0] | r->counts[1]) & ~asked) >> i & 1;
+        if (!counts || replica_counts(r, i, l->of[i].life))
+            continue;
+        if (!l->all && (!replica_there(r, i) || (n < r->slots && is_slow(r, i))))
             continue;
         replica_send(r, i, &m);
         asked |= 1u << i;

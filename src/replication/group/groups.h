@@ -30,6 +30,7 @@ struct groups_cluster {
     bool (*hung)(const struct shard *s, uint64_t node);     /* its disk does not answer */
     bool (*deleted)(const struct shard *s, uint64_t node);  /* node_deleted(), as gossip says */
     bool (*there)(const struct shard *s, uint64_t node);    /* it may answer */
+    bool (*slow)(const struct shard *s, uint64_t node);     /* it answers late */
     bool (*gone)(const struct shard *s, uint64_t node);     /* taken for dead, for good */
     bool (*lost)(const struct shard *s, uint64_t node);     /* its messages are dropped */
     bool (*dropped)(const struct shard *s, uint32_t keyspace);

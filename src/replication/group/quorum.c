@@ -366,6 +366,13 @@ uint64_t quorum_missing(struct quorum *q, unsigned n)
     return 0;
 }
 
+static bool on_slow(void *ctx, uint64_t replica)
+{
+    struct quorum *q = ctx;
+    const struct groups_cluster *of = q->of->options.of;
+    return of != NULL && of->slow(quorum_shard(q), quorum_node_of(q, replica));
+}
+
 static bool on_gone(void *ctx, uint64_t replica)
 {
     struct quorum *q = ctx;
@@ -397,6 +404,7 @@ const struct replica_ops quorum_ops = {
     .before = quorum_before,
     .send = on_send,
     .there = on_there,
+    .slow = on_slow,
     .lost = quorum_lost_keep_ms,
     .node = on_node,
     .gone = on_gone,

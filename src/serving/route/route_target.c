@@ -110,7 +110,7 @@ static uint64_t other_member(struct reach *reach, unsigned tries)
 /* Of a quorum keyspace each owner may be asked: this node if it is one, else one that answers, and
  * the next one with each try. While this node's clock is off its replica may refuse what others
  * stamp: it is asked when nobody else is left. The first try prefers the owner that has
- * answered in time for longest. */
+ * answered in time for longest, and takes one that counts as slow last. */
 static uint64_t any_owner(struct reach *reach, uint16_t partition, unsigned tries)
 {
     const struct ring_row *row = cluster_view_row(reach->view, partition);
@@ -125,6 +125,8 @@ static uint64_t any_owner(struct reach *reach, uint16_t partition, unsigned trie
         if (node == reach->self || reach_silent(reach, node) || is_entering(reach, node))
             continue;
         uint64_t late_us = tries == 0 ? rpc_check_late(reach, node) : 0;
+        if (tries == 0 && cluster_view_slow(reach->view, node))
+            late_us = UINT64_MAX - 1;
         if (late_us == 0)
             return node;
         if (late_us < earliest_us) {

@@ -50,6 +50,11 @@ static bool there(const struct shard *s, uint64_t node)
     return peer == NULL || (peer->reach <= CLUSTER_SUSPECT && !peer->disk_hung);
 }
 
+static bool slow(const struct shard *s, uint64_t node)
+{
+    return s->view != NULL && cluster_view_slow(s->view, node);
+}
+
 static bool gone(const struct shard *s, uint64_t node)
 {
     const struct cluster_state *state = state_of(s);
@@ -161,6 +166,7 @@ const struct groups_cluster cluster_of_groups = {
     .hung = hung,
     .deleted = deleted,
     .there = there,
+    .slow = slow,
     .gone = gone,
     .lost = lost,
     .dropped = dropped,
