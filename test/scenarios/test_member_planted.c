@@ -15,6 +15,7 @@
 
 #include "member/clock.c"
 #include "member/facts.c"
+#include "member/lost.c"
 #include "member/member.c"
 #include "member/out.c"
 #include "member/packet.c"

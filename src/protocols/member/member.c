@@ -83,6 +83,7 @@ static void core_timers(struct member_core *c)
     c->gossip_timer.fire = member_rumour_gossip;
     c->sync_timer.fire = member_sync_period;
     c->join_timer.fire = member_join_try;
+    c->lost_timer.fire = member_lost_period;
     /* Not all in step, when many start at once. */
     member_timer_arm(c, &c->probe_timer, prng_below(&c->prng, c->limits.probe_interval_ms * MS_US));
     member_timer_arm(c, &c->sync_timer, prng_below(&c->prng, c->limits.sync_interval_ms * MS_US));
@@ -271,6 +272,9 @@ static int take_event(struct member_core *c)
         return take_leave(c);
     case MEMBER_FORGET:
         return take_forget(c);
+    case MEMBER_LINKED:
+        member_lost_linked(c, c->event->node);
+        return 0;
     }
     return ST_INVALID;
 }

@@ -8,8 +8,8 @@
  * processes with one id are told apart and reported (MEMBER_REFUSED_DUPLICATE).
  *
  * What this gives is a hint: "suspect" and "dead" mean unreachable, for some. Who belongs to the
- * cluster is decided elsewhere (the cluster log); a dead member is kept, and tried again now and
- * then, so that a partition heals by itself, however long it was.
+ * cluster is decided elsewhere (the cluster log); a dead member is kept and pinged, so that a
+ * partition heals by itself within seconds, however long it was.
  *
  * Guarantees
  * - Of two facts about a node the one of the higher (boot, incarnation) counts; among equals alive
@@ -113,6 +113,7 @@ enum member_event_type {
     MEMBER_CLUSTER,  /* the cluster was born, or joined: its id. ST_EXISTS: is of another one */
     MEMBER_LEAVE,    /* says goodbye; MEMBER_ACTION_LEFT follows */
     MEMBER_FORGET,   /* a node is no member any more (see `removed`) */
+    MEMBER_LINKED,   /* a link to the node has come up, so the network may be back */
 };
 
 struct member_event {

@@ -7,6 +7,7 @@
  *   rumour.c    which facts are told how often
  *   probe.c     pings and relays, local health
  *   roll.c      the roll call, when many members fail at once
+ *   lost.c      pings of suspect and dead members
  *   sync.c      joins and full syncs
  *   out.c       what goes out, actions
  *   clock.c     offsets of clocks
@@ -47,10 +48,11 @@ struct peer {
     uint64_t life_stamp, life_us;   /* our clocks when we learned of m.boot */
     uint64_t rival_nonce, rival_us; /* a later process that is not believed yet, and since when */
     bool knows_me;                  /* addressed us by our boot */
-    int64_t clock_ms;               /* its wall clock less our monotonic one */
-    uint64_t clock_us;              /* when that was measured */
-    uint64_t warned_us;             /* when we last told it that we hold it for suspect or dead */
-    struct member_timer timer;      /* SUSPECT: then dead; DEAD, LEFT: then forgotten */
+    bool displaced;     /* another cluster has answered at its address since it was last heard */
+    int64_t clock_ms;   /* its wall clock less our monotonic one */
+    uint64_t clock_us;  /* when that was measured */
+    uint64_t warned_us; /* when we last told it that we hold it for suspect or dead */
+    struct member_timer timer; /* SUSPECT: then dead; DEAD, LEFT: then forgotten */
 
     uint64_t suspected_us; /* SUSPECT: since when, and by whom */
     uint8_t confirmations, confirmations_wanted;
@@ -109,11 +111,12 @@ struct member_core {
     struct peer *self;
     struct peer **order; /* all others; probed in this order, shuffled after each round */
     size_t order_len, order_cap, order_at;
+    size_t lost_at; /* in `order`: the lost member that was pinged last */
     unsigned states[MEMBER_STATES];
 
     struct heap timers;
     struct member_timer probe_timer, probe_late_timer, gossip_timer, sync_timer, join_timer,
-        leave_timer;
+        leave_timer, lost_timer;
     struct probe probe;
     struct roll roll;
     struct relay relays[RELAYS_MAX];
@@ -227,6 +230,13 @@ unsigned member_probe_helpers(struct member_core *c,
 /* roll.c */
 void member_roll_call(struct member_core *c); /* begins a call, unless there was one recently */
 void member_roll_ack(struct member_core *c, uint64_t sequence); /* may be that of any ack */
+
+/* lost.c */
+void member_lost_begin(struct member_core *c); /* a member has become suspect or dead */
+void member_lost_period(struct member_core *c, struct member_timer *timer);
+/* A node of another cluster has this address. It would log each ping, so these end. */
+void member_lost_displaced(struct member_core *c, struct slice address);
+void member_lost_linked(struct member_core *c, uint64_t node);
 
 /* sync.c */
 void member_sync_period(struct member_core *c, struct member_timer *timer);

@@ -156,10 +156,12 @@ static void take_foreign(struct member_core *c, const struct datagram *d)
     const struct datagram_head *head = &d->head;
     bool to_us = head->to == c->self->m.id && head->to_boot == c->self->m.boot;
     wire_refuse(&c->counts.refusals, WIRE_REFUSED_CLUSTER, 0);
-    if (!member_packet_says(d, MEMBER_MESSAGE_REFUSE))
+    if (!member_packet_says(d, MEMBER_MESSAGE_REFUSE)) {
         member_refuse_sender(c, MEMBER_REFUSED_CLUSTER, head, NULL);
-    else if (to_us)
+    } else if (to_us) {
         member_refuse(c, MEMBER_REFUSED_CLUSTER, true, head, c->event->packet.from);
+        member_lost_displaced(c, c->event->packet.from);
+    }
 }
 
 /* Its sender has an id that somebody newer has by now. When it was sent well after we heard of that
@@ -248,6 +250,7 @@ static void believe(struct member_core *c, const struct datagram *d, struct peer
 {
     const struct datagram_head *head = &d->head;
     p->m.heard_us = p->m.there_us = member_now_us(c);
+    p->displaced = false;
     p->knows_me |= head->to_boot == c->self->m.boot;
     if (head->stamp > c->actions->heard_stamp)
         c->actions->heard_stamp = head->stamp;

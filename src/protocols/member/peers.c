@@ -161,6 +161,8 @@ void member_peer_move(struct member_core *c, struct peer *p, enum member_state t
     c->states[to]++;
     p->m.state = to;
     p->m.changed_us = member_now_us(c);
+    if (to == MEMBER_SUSPECT || to == MEMBER_DEAD)
+        member_lost_begin(c);
 }
 
 /* --- looking at them --- */

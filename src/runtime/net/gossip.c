@@ -271,6 +271,8 @@ static void carry_out(struct gossip *g, const struct member_action *a)
         break;
     case MEMBER_ACTION_CHANGED:
         tell_changed(g, &a->member);
+        if (a->member.state == MEMBER_ALIVE && a->member.changed_us == now_of(g).mono_us)
+            peers_redial(g->peers);
         picture_soon(g);
         break;
     case MEMBER_ACTION_REFUSED:
@@ -440,6 +442,12 @@ void gossip_stream(struct gossip *g, uint64_t link, const struct peer_address *f
     step(g,
          (struct member_event){.type = MEMBER_STREAM,
                                .packet = {.from = slice_str(text), .link = link, .bytes = bytes}});
+}
+
+void gossip_linked(struct gossip *g, uint64_t node)
+{
+    if (g->core != NULL)
+        step(g, (struct member_event){.type = MEMBER_LINKED, .node = node});
 }
 
 /* --- orders --- */

@@ -67,6 +67,7 @@ void gossip_begin(struct gossip *g, struct peers *peers, const char *address);
 void gossip_datagram(struct gossip *g, const struct peer_address *from, struct slice bytes);
 void gossip_stream(struct gossip *g, uint64_t link, const struct peer_address *from,
                    struct slice bytes);
+void gossip_linked(struct gossip *g, uint64_t node); /* the link to it has come up */
 
 /* From a handler. */
 bool gossip_inviting(const struct gossip *g);

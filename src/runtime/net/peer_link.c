@@ -18,6 +18,7 @@
 #define KEEP_BYTES       (256u << 10) /* an empty input buffer that is larger is given back */
 #define QUIET_PINGS      4 /* periods; the lowest peer-timeout ends an accepted link after 6 */
 #define KEEPALIVE_PROBES 3
+#define BACKOFF_TRIES    4           /* retransmissions in a row; they take 3 s at least */
 #define UNSENT_BYTES     (512 << 10) /* that the socket takes: nothing passes what waits there */
 
 const char *peer_link_end_name(enum peer_link_end end)
@@ -277,6 +278,15 @@ static bool dead(const struct peer_link *link)
                overdue(link, link->waits_us, limits->idle_ms_max) &&
                overdue(link, link->heard_us, limits->idle_ms_max);
     return overdue(link, link->heard_us, 2 * (uint64_t)limits->idle_ms_max);
+}
+
+bool peer_link_backs_off(const struct peer_link *link)
+{
+    struct tcp_info info;
+    socklen_t len = sizeof(info);
+    return !peer_link_ending(link) &&
+           getsockopt(link->socket.fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+           info.tcpi_retransmits >= (info.tcpi_state == TCP_SYN_SENT ? 1 : BACKOFF_TRIES);
 }
 
 static bool ping_due(const struct peer_link *link, const struct peer_link *back)

@@ -152,6 +152,8 @@ void peer_link_refuse(struct peer_link *link, enum handshake_refusal why); /* te
 /* Sends a ping, unless other output waits or the link takes no more. */
 void peer_link_ping(struct peer_link *link);
 bool peer_link_ending(const struct peer_link *link);
+/* Whether TCP has retransmitted in vain so often that its next try may be seconds away. */
+bool peer_link_backs_off(const struct peer_link *link);
 
 /* Now and then: pings, and ends what is dead. back: the link from the same node, or NULL. */
 void peer_link_tick(struct peer_link *link, const struct peer_link *back);

@@ -84,7 +84,8 @@ struct peers_options {
     bool accept_later; /* connections wait in the backlog until peers_accept() */
     enum config_tls tls;
     struct peer_link_limits limits;
-    uint32_t retry_ms, retry_ms_max; /* of dialing, doubling, with jitter */
+    uint32_t retry_ms, retry_ms_max; /* of dialing, doubling, with jitter. After a dial that nobody
+                                        answered, at most limits.ping_ms */
     uint64_t input_bytes_max;
     uint64_t behind_bytes_max; /* of peers_send_behind(), for each node; one frame may be longer */
     struct peers_handlers handlers;
@@ -149,6 +150,9 @@ struct loop *peers_loop(struct peers *p); /* for timers, on its thread */
 bool peers_hears(const struct peers *p, uint64_t node, uint64_t process);
 /* Whether it has answered such a ping, which proves that both processes run. */
 bool peers_answers(const struct peers *p, uint64_t node, uint64_t process);
+/* Call when a lost node answers again, which shows that an outage may be over. Replaces all links
+ * and dials that wait for TCP's next retransmission. On the peers' thread. */
+void peers_redial(struct peers *p);
 /* Whether the node says that it takes TLS. On the peers' thread. */
 void peers_takes_tls(struct peers *p, uint64_t node, bool takes);
 /* From any thread. From `optional` to `required` and back, which changes no link: whether one has

@@ -1,5 +1,9 @@
 /* Which links there are: one to each node that is set, dialed again and again with growing pauses;
- * accepted ones; and those for member packets alone (peers_calls.c). */
+ * accepted ones; and those for member packets alone (peers_calls.c).
+ *
+ * An outage must not outlast the network's return. So the pauses grow beyond a ping's period only
+ * for a node that refuses: a dead one costs about as many packets as a live one. TCP has pauses of
+ * its own, so a link that waits in one is replaced as soon as there is a sign of the return. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -127,6 +131,13 @@ void peers_retry_later(struct peers *p, struct peer *peer)
     peer->retry_ms = peer->retry_ms < max_ms / 2 ? peer->retry_ms * 2 : max_ms;
 }
 
+/* Call before peers_retry_later() if a dial got no answer. */
+static void retry_soon(const struct peers *p, struct peer *peer)
+{
+    if (peer->retry_ms > p->links.limits.ping_ms && peer->fails == ENV_TLS_FINE)
+        peer->retry_ms = p->links.limits.ping_ms;
+}
+
 struct tls_context *peers_tls_context(void *owner)
 {
     const struct peers *p = owner;
@@ -145,6 +156,7 @@ static void dial(struct peers *p, struct peer *peer)
         peer->out = link;
     } else {
         p->counters.dials_failed++;
+        retry_soon(p, peer);
         peers_retry_later(p, peer);
     }
 }
@@ -321,6 +333,25 @@ static bool heard(const struct peers *p, const struct peer_link *link)
            now_us(p) < link->heard_us + silent_us;
 }
 
+static void redial(struct peers *p, struct peer *peer)
+{
+    if (peer->out == NULL || heard(p, peer->out) || !peer_link_backs_off(peer->out))
+        return;
+    p->counters.dials_failed += !peer->out->up;
+    p->counters.lost_timeout += peer->out->up;
+    peers_renewal_drop(peer);
+    peers_drop_out(p, peer);
+    dial(p, peer);
+}
+
+void peers_redial(struct peers *p)
+{
+    uint64_t id;
+    void *peer;
+    for (size_t at = 0; map64_next(p->nodes, &at, &id, &peer);)
+        redial(p, peer);
+}
+
 /* Like heard(), when a later process claims the same node. What arrives proves little then: a host
  * goes on sending what a killed process had written, which takes long over a narrow link. So this
  * pings the accepted link. Such a host answers with a reset, and a process with a pong. */
@@ -435,6 +466,7 @@ static void in_up(struct peers *p, struct peer_link *link)
     peer->boot = life->boot;
     peer->process = life->process;
     link->owner = peer;
+    redial(p, peer);
     if (peer->out == NULL) { /* it is there: no need to wait any longer */
         peer->retry_ms = p->options.retry_ms;
         dial(p, peer);
@@ -508,6 +540,8 @@ static void out_ended(struct peers *p, struct peer_link *link, struct peer *peer
         log_event(LOG_NOTICE, "peer_link_down", "name=%s node=%016" PRIx64 " address=%s why=%s",
                   peers_name(p, peer->node, name), peer->node, address, peer_link_end_name(end));
     }
+    if (!link->up && (end == PEER_LINK_TIMEOUT || end == PEER_LINK_UNREACHABLE))
+        retry_soon(p, peer);
     peers_retry_later(p, peer);
     if (link->up)
         peers_node_link(p, peer, false);

@@ -63,6 +63,12 @@ static void on_stream(void *ctx, uint64_t link, const struct peer_address *from,
     gossip_stream(((struct cluster_peers *)ctx)->gossip, link, from, bytes);
 }
 
+static void on_link(void *ctx, uint64_t node, bool up)
+{
+    if (up)
+        gossip_linked(((struct cluster_peers *)ctx)->gossip, node);
+}
+
 struct picture_task {
     struct env_task task;
     struct cluster_peers *peers;
@@ -328,6 +334,7 @@ int cluster_peers_listen(struct cluster_peers *p, char error[CONFIG_ERROR_BYTES]
     options.handlers = (struct peers_handlers){.frame = on_frame,
                                                .datagram = on_datagram,
                                                .stream = on_stream,
+                                               .link = on_link,
                                                .refused = on_link_refused,
                                                .copied = on_copied,
                                                .wants_tls = on_wants_tls,

@@ -109,6 +109,8 @@ static void test_dead(void **state)
                      "12502 1->2 suspect(3)\n"
                      "12502 2->1 suspect(3)\n"
                      "12702 1->3 suspect(3) ping\n"
+                     "13102 1->3 suspect(3) ping\n"
+                     "13102 2->3 suspect(3) ping\n"
                      "13102 2->1 ping\n"
                      "13102 1->2 ack\n"
                      "13202 1->2 ping_req\n"
@@ -116,11 +118,15 @@ static void test_dead(void **state)
                      "13602 2->1 nack\n"
                      "13702 1->2 ping\n"
                      "13702 2->1 ack\n"
+                     "14102 1->3 suspect(3) ping\n"
+                     "14102 2->3 suspect(3) ping\n"
                      "14102 2->3 suspect(3) ping\n"
                      "14602 2->1 ping_req\n"
                      "14602 1->3 suspect(3) ping\n"
                      "14702 1->3 suspect(3) ping\n"
                      "15002 1->2 nack\n"
+                     "15102 1->3 suspect(3) ping\n"
+                     "15102 2->3 suspect(3) ping\n"
                      "15102 2->3 suspect(3) ping\n"
                      "15202 1->2 ping_req\n"
                      "15202 2->3 suspect(3) ping\n"
@@ -131,7 +137,9 @@ static void test_dead(void **state)
                      "15702 2->1 ack\n"
                      "16002 1->2 nack\n"
                      "16102 1: 3 dead\n"
+                     "16102 1->3 dead(3) ping\n"
                      "16102 2: 3 dead\n"
+                     "16102 2->3 dead(3) ping\n"
                      "16102 2->1 ping dead(3)\n"
                      "16102 1->2 ack dead(3)\n"
                      "16302 1->3 dead(3)\n"
@@ -277,6 +285,94 @@ static void test_partition_heals(void **state)
     }
     assert_int_equal(rig_state(&rig, 1, 2), MEMBER_ALIVE);
     assert_int_equal(rig_state(&rig, 2, 1), MEMBER_ALIVE);
+    rig_end(&rig);
+}
+
+/* --- lost members --- */
+
+static void set_deaf(unsigned count, bool deaf)
+{
+    for (unsigned i = 1; i <= count; i++)
+        rig.deaf[i] = deaf;
+}
+
+/* Of all nodes, or of the first alone, at each phase of the syncs. */
+static void test_outage_ends_within_seconds(void **state)
+{
+    for (unsigned ms = 3000; ms < 100000; ms += 1700) {
+        for (unsigned cut = 1; cut <= 3; cut += 2) {
+            rig_begin(&rig, 3);
+            rig.quiet = true;
+            set_deaf(cut, true);
+            rig_run(&rig, ms);
+            set_deaf(cut, false);
+            rig_run(&rig, 2500);
+            for (unsigned i = 1; i <= 3; i++)
+                assert_int_equal(rig_status(&rig, i).states[MEMBER_DEAD], 0);
+            rig_end(&rig);
+        }
+    }
+}
+
+static uint64_t datagrams_within(unsigned node, uint64_t ms)
+{
+    uint64_t before = rig_status(&rig, node).datagrams;
+    rig_run(&rig, ms);
+    return rig_status(&rig, node).datagrams - before;
+}
+
+/* Node 1 holds all others for dead. */
+static void begin_alone(unsigned nodes)
+{
+    rig_begin(&rig, nodes);
+    rig.quiet = rig.deaf[1] = true;
+    rig_run(&rig, 300000);
+    assert_int_equal(rig_status(&rig, 1).states[MEMBER_DEAD], nodes - 1);
+}
+
+static void test_the_dead_cost_one_datagram_a_second(void **state)
+{
+    for (unsigned nodes = 2; nodes <= RIG_NODES; nodes += 4) {
+        begin_alone(nodes);
+        assert_in_range(datagrams_within(1, 100000), 99, 101);
+        rig_end(&rig);
+    }
+}
+
+static void test_link_ends_the_wait_for_a_turn(void **state)
+{
+    begin_alone(RIG_NODES);
+    rig.deaf[1] = false;
+    for (unsigned i = 2; i <= RIG_NODES; i++) {
+        rig_step(&rig, 1, (struct member_event){.type = MEMBER_LINKED, .node = i});
+        assert_int_equal(rig_state(&rig, 1, i), MEMBER_ALIVE);
+    }
+    rig_end(&rig);
+}
+
+static void test_link_ends_the_wait_for_seeds(void **state)
+{
+    rig_begin(&rig, 1);
+    rig_up(&rig, 2);
+    rig.deaf[2] = true;
+    assert_int_equal(rig_join(&rig, 2, rig.addresses[1]), 0);
+    rig_run(&rig, 32000);
+    rig.deaf[2] = false;
+    rig_step(&rig, 2, (struct member_event){.type = MEMBER_LINKED, .node = 1});
+    rig_run(&rig, 200);
+    assert_int_equal(rig_state(&rig, 2, 1), MEMBER_ALIVE);
+    rig_end(&rig);
+}
+
+static void test_another_cluster_is_not_pinged(void **state)
+{
+    begin_alone(2);
+    rig_down(&rig, 2);
+    struct member_start start = rig_start(&rig, 2);
+    start.cluster = 0xc2;
+    assert_int_equal(member_create(&start, &rig.cores[2]), 0);
+    rig.deaf[1] = false;
+    assert_int_equal(datagrams_within(1, 100000), 1);
     rig_end(&rig);
 }
 
@@ -793,6 +889,11 @@ int main(void)
         cmocka_unit_test(test_join_who_starts_late),
         cmocka_unit_test(test_leave),
         cmocka_unit_test(test_partition_heals),
+        cmocka_unit_test(test_outage_ends_within_seconds),
+        cmocka_unit_test(test_the_dead_cost_one_datagram_a_second),
+        cmocka_unit_test(test_link_ends_the_wait_for_a_turn),
+        cmocka_unit_test(test_link_ends_the_wait_for_seeds),
+        cmocka_unit_test(test_another_cluster_is_not_pinged),
         cmocka_unit_test(test_set),
         cmocka_unit_test(test_sync_of_many),
         cmocka_unit_test(test_own_address),

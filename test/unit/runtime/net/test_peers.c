@@ -229,6 +229,56 @@ static void test_unknown_and_away(void **state)
     endpoint_stop(&a);
 }
 
+/* With pauses that double, these dials would take days. */
+static void test_unanswered_dials_do_not_back_off(void **state)
+{
+    unsigned port;
+    struct peers_options o = endpoint_options(&a, 1);
+    o.retry_ms = o.limits.ping_ms = 50;
+    o.retry_ms_max = UINT32_MAX;
+    endpoint_start(&a, &o);
+    close(hand_listen(&port, 0));
+    endpoint_knows(&a, 9, port);
+    WAIT_UNTIL(endpoint_counters(&a).dials_failed > 14);
+    endpoint_stop(&a);
+}
+
+static void run_redial(struct peers_task *task, struct peers *p)
+{
+    peers_redial(p);
+    free(task);
+}
+
+static uint64_t dials_after_redial(void)
+{
+    struct peers_task *task = mem_zalloc(sizeof(*task));
+    task->run = run_redial;
+    peers_post(a.peers, task);
+    return endpoint_counters(&a).dials;
+}
+
+/* A listener whose backlog is full drops each SYN. The link that works is left alone. */
+static void test_redial_replaces_what_backs_off(void **state)
+{
+    unsigned port;
+    struct hand filler;
+    struct peers_options ao = endpoint_options(&a, 1), bo = endpoint_options(&b, 2);
+    int listener = hand_listen(&port, 0);
+    assert_int_equal(listen(listener, 0), 0);
+    hand_connect(&filler, port);
+    endpoint_start(&a, &ao);
+    endpoint_start(&b, &bo);
+    endpoint_knows(&a, 2, peers_port(b.peers));
+    WAIT_UNTIL(locked(&a, &a.ups) == 1);
+    endpoint_knows(&a, 9, port);
+    WAIT_UNTIL(dials_after_redial() > 2);
+    assert_int_equal(locked(&a, &a.downs), 0);
+    endpoint_stop(&a);
+    endpoint_stop(&b);
+    close(filler.fd);
+    close(listener);
+}
+
 /* An acceptor that takes nothing: what waits for it is bounded, and other nodes get theirs. */
 static void test_slow_reader(void **state)
 {
@@ -666,6 +716,8 @@ int main(void)
         cmocka_unit_test(test_other_addresses),
         cmocka_unit_test(test_reconnect),
         cmocka_unit_test(test_unknown_and_away),
+        cmocka_unit_test(test_unanswered_dials_do_not_back_off),
+        cmocka_unit_test(test_redial_replaces_what_backs_off),
         cmocka_unit_test(test_slow_reader),
         cmocka_unit_test(test_late_frames),
         cmocka_unit_test(test_late_frames_to_all),
