@@ -411,9 +411,8 @@ static bool call_within_budget(struct part *part, struct call *c)
     }
     part->wanted_bytes =
         session_budget_call(c, !budget_is_full(&c->node->large.budget), part->overdraws);
-    if (part->wanted_bytes != 0 && part->fetches.rounds > 1)
-        part->fetches =
-            (struct fetch_tries){.rounds = 1}; /* rounds that a wait wastes don't count */
+    if (part->wanted_bytes != 0 && part->fetches.rounds > 1) /* a wait has wasted the rounds */
+        part->fetches = (struct fetch_tries){.rounds = 1};
     return part->wanted_bytes == 0;
 }
 

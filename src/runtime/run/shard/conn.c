@@ -30,20 +30,18 @@
 #include "run/shard/shard_thread.h"
 #include "tls/tls.h"
 
-#define CONN_PIECES      16 /* of one writev */
-#define TICK_PARTS       10 /* a second */
-#define STALL_TICKS      2  /* to read what arrived while the thread stalled */
-#define KEEPALIVE_PROBES 3
-#define LINGER_US        3000000
-#define PUSHES_A_TURN    512     /* a write of some 3 us each */
-#define STALL_US         1000000 /* a client that takes no byte for so long has stopped reading */
-#define STALL_LONG_US    5000000 /* by then all that stopped at the same time have been noticed */
-#define PARTS_SHARE      4 /* replies on their way between shards get a fourth of the limit on top */
-#define UNSENT_PART      4096       /* of the machine, for each socket */
-#define UNSENT_BYTES_MAX (4u << 20) /* the kernel's own default limit */
-#define DEAF_US_MAX                                                               \
-    30000000 /* a client that sends may read nothing so long, if it is in the way \
-              */
+#define CONN_PIECES         16 /* of one writev */
+#define TICK_PARTS          10 /* a second */
+#define STALL_TICKS         2  /* to read what arrived while the thread stalled */
+#define KEEPALIVE_PROBES    3
+#define LINGER_US           3000000
+#define PUSHES_A_TURN       512     /* a write of some 3 us each */
+#define STALL_US            1000000 /* a client that takes no byte for so long has stopped reading */
+#define STALL_LONG_US       5000000 /* by then all that stopped at the same time have been noticed */
+#define PARTS_SHARE         4 /* replies on their way between shards get a fourth of the limit on top */
+#define UNSENT_PART         4096       /* of the machine, for each socket */
+#define UNSENT_BYTES_MAX    (4u << 20) /* the kernel's own default limit */
+#define DEAF_US_MAX         30000000   /* for a client that sends without room, and reads nothing */
 #define EARLY_BACKLOG_BYTES (1u << 20) /* until STALL_US: the client may only be a slow reader */
 
 struct awaited { /* a client that has to read before its session goes on */
