@@ -8,6 +8,7 @@
 #include "cluster/view/cluster_view.h"
 #include "command/admin.h"
 #include "command/admit.h"
+#include "command/client_id.h"
 #include "command/tracking/tracker.h"
 #include "command/tracking/tracking.h"
 #include "node/shares.h"
@@ -125,9 +126,10 @@ static bool redirects_to_other_nodes(const struct call *c)
 }
 
 /* For a receiver that this node does not have. */
-static bool was_found_elsewhere(struct call *c)
+static bool was_found_elsewhere(struct call *c, uint64_t id)
 {
-    if (!redirects_to_other_nodes(c))
+    if (!redirects_to_other_nodes(c) || id < CLIENT_ID_MARK ||
+        c->session->tracker->seek.verdict == REDIRECT_OLDER)
         return refuse(c, call_clustered(c) ? NOT_HERE_TEXT : NO_RECEIVER_TEXT);
     const struct redirect_seek *seek = &c->session->tracker->seek;
     const struct cluster_member *member = cluster_state_member(c->shard->view->state, seek->node);
@@ -137,12 +139,8 @@ static bool was_found_elsewhere(struct call *c)
         return refuse(c, NOT_OWN_TEXT);
     if (seek->verdict == REDIRECT_ABSENT || member == NULL)
         return refuse(c, NO_RECEIVER_TEXT);
-    if (seek->verdict == REDIRECT_OLDER)
-        reply_error(c, NOT_HERE_TEXT ". Its node %s runs an older version: upgrade it",
-                    member->name);
-    else
-        reply_error(c, "TRYAGAIN node %s has the client to redirect to, and did not answer",
-                    member->name);
+    reply_error(c, "TRYAGAIN node %s has the client to redirect to, and did not answer",
+                member->name);
     return false;
 }
 
@@ -153,7 +151,7 @@ static bool find_receiver(struct call *c, uint64_t id, struct session **ret_rece
     for (unsigned i = 0; s == NULL && i < c->node->shards; i++)
         s = tracking_receiver(call_front(c, i), id);
     if (s == NULL)
-        return was_found_elsewhere(c);
+        return was_found_elsewhere(c, id);
     if (call_clustered(c) && id < c->front->group->member_client_id)
         return refuse(c, "ERR that client ID is from before this node joined its cluster, "
                          "so it may mean another node's client: reconnect the client");

@@ -22,7 +22,6 @@ struct link {
     unsigned shard;      /* the sender's */
     uint64_t sequence;   /* the KEYS before this number have come, or were found missing */
     uint64_t sure_us;    /* when the last answered poll was sent */
-    uint64_t emptied_us; /* when the receiver was last told to drop all keys */
     unsigned unanswered; /* polls. Counted, so that a pause of this node closes no client */
     bool missed, ended;
 };
@@ -92,7 +91,7 @@ enum redirect_verdict redirect_seek(struct session *s, uint64_t receiver)
                                              .body = slice_str(s->user->name)});
     }
     if (!gather_first(s))
-        session_delay(s, WAIT_STEP_US);
+        session_delay(s, WAIT_STEP_US + (now_us - seek->began_us) / 8);
     return REDIRECT_WAITING;
 }
 
@@ -176,6 +175,7 @@ static void link_open(struct tracking *g, uint64_t from, const struct message_tr
     }
     link_follow(l, m->sequence);
     l->sure_us = g->front->shard->now_us; /* answers to earlier polls no longer count */
+    l->unanswered = 0;
     l->ended = false;
     tracking_wake(g->front);
 }
@@ -243,12 +243,10 @@ static bool link_tick(struct tracking *g, struct link *l)
     if (t == NULL)
         return false;
     if (now_us > l->sure_us + timing_wait_us(f->node, TRACKING_SURE_US) &&
-        now_us >= l->emptied_us + TRACKING_OVERDUE_US && !PLANTED(redirect_trusts_silence))
-        l->missed = true;
-    if (l->missed && tracker_deliver(g, l->receiver, 0, ALL_KEYS)) {
-        l->missed = false;
-        l->emptied_us = now_us;
-    }
+        now_us >= t->emptied_us + TRACKING_OVERDUE_US && !PLANTED(redirect_trusts_silence))
+        t->missed = true;
+    t->missed |= l->missed;
+    l->missed = false;
     if (l->ended)
         return false;
     if (l->unanswered++ >= timing_wait_us(f->node, LOST_US) / POLL_US)
@@ -260,6 +258,16 @@ static bool link_tick(struct tracking *g, struct link *l)
                                          .asked_us = now_us,
                                          .body = slice_str("")});
     return true;
+}
+
+/* One message serves all links of a receiver. It is owed until the receiver listens. */
+static void empty_if_missed(struct tracking *g, struct tracker *t)
+{
+    if (t->missed && tracker_deliver(g, t->session->id, 0, ALL_KEYS)) {
+        t->missed = false;
+        t->emptied_us = g->front->shard->now_us;
+    }
+    g->owes |= t->missed;
 }
 
 /* --- both --- */
@@ -308,10 +316,13 @@ bool redirect_turn_end(struct tracking *g)
         for (size_t at = 0; map64_next(g->links, &at, &key, &value);)
             if (!link_tick(g, value))
                 free(map64_remove(g->links, key));
-        for (size_t at = 0; map64_next(g->trackers, &at, &key, &value);)
+        g->owes = false;
+        for (size_t at = 0; map64_next(g->trackers, &at, &key, &value);) {
             break_if_lost(value);
+            empty_if_missed(g, value);
+        }
     }
-    return map64_count(g->links) > 0;
+    return g->owes || map64_count(g->links) > 0;
 }
 
 void redirect_free(struct tracking *g)

@@ -41,6 +41,8 @@ static void set_options(struct tracker *t, struct tracker_options options, struc
     struct tracking *g = s->front->tracking;
     struct front_group *group = s->front->group;
     tracker_release(t);
+    /* A gap tells the receiver, even if this client is back before the next poll. */
+    t->redirect_sequence += t->redirect_node != 0 && options.redirect != t->options.redirect;
     g->clients += options.on - t->options.on;
     __atomic_add_fetch(&group->tracking.clients, options.on - t->options.on, __ATOMIC_RELAXED);
     /* Writes name their client only while there is a watch (call/host.h). */

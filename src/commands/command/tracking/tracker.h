@@ -30,6 +30,8 @@ struct tracker {
     uint64_t redirect_node;     /* 0: this one */
     uint64_t redirect_sequence; /* counts its messages to other nodes */
     uint64_t redirect_sent_us;  /* of the first one since the last poll; 0: none */
+    bool missed;                /* as a receiver, it must be told to drop all keys */
+    uint64_t emptied_us;        /* when it was last told so */
 
     bool caching;     /* CLIENT CACHING was sent for the next command or transaction */
     bool caching_now; /* and for the current one */

@@ -38,6 +38,7 @@ struct tracking { /* one per shard */
 
     struct map64 *links; /* redirect.c's, by a hash of sender and receiver */
     uint64_t next_poll_us;
+    bool owes; /* some tracker has `missed` */
 
     uint32_t incarnations[NODE_SPACES]; /* as of these two: */
     uint64_t spaces_version, view_serial;
