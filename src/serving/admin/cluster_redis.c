@@ -363,7 +363,9 @@ void cmd_cluster_slots(struct call *c)
         return;
     /* Any one master would be a guess. After an error these libraries ask the next node; redis-py 4
      * looks for the code in the text behind it. */
-    if (c->front->stranded.cut_off && cluster_client_adds_up(c->session)) {
+    struct cluster_facts facts = cluster_look_facts(c);
+    if (c->front->stranded.lacking_us != 0 && cluster_client_adds_up(c->session) &&
+        cluster_lacks_members(&facts, c->shard->env)) {
         reply_error(c,
                     "CLUSTERDOWN this node is cut off; CLUSTERDOWN sends clients to other nodes");
         return;

@@ -205,8 +205,11 @@ static void test_slots(void **state)
     expect_in("CLIENT SETINFO LIB-NAME redis-py", "+OK");
     expect_in("CLUSTER SLOTS", "-CLUSTERDOWN this node is cut off");
     set_reach(CLUSTER_ALIVE, CLUSTER_DEAD);
-    pass(1);
     expect_in("CLUSTER SLOTS", ":0\r\n:16383\r\n");
+    pass(1);
+    set_reach(CLUSTER_DEAD, CLUSTER_DEAD);
+    pass(1); /* the refusal does not wait until clients are closed */
+    expect_in("CLUSTER SLOTS", "-CLUSTERDOWN this node is cut off");
 }
 
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup_three, teardown_clients)
