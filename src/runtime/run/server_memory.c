@@ -108,8 +108,7 @@ static void warn_of_limits(const struct node *node)
 #undef WARN
 }
 
-/* Returns whether it has warned. */
-static bool warn_of_shards(const struct server *server)
+static void warn_of_shards(const struct server *server)
 {
     struct settings all = {.persistence = server->durable, .maxmemory = INT64_MAX};
     uint64_t needed = sizes_for(server, &all).maxmemory_needed;
@@ -118,7 +117,17 @@ static bool warn_of_shards(const struct server *server)
                   "needed=%" PRIu64 " shards=%u text=the server may exceed the memory of its "
                   "machine or container: raise that, or restart it with fewer shards",
                   needed, server->sizes.shards);
-    return needed != 0;
+}
+
+/* For maxmemory_too_low: the lower of maxmemory and the machine's memory is the limit. */
+static const char *what_to_raise(const struct server *server)
+{
+    uint64_t needed = server->sizes.maxmemory_needed;
+    if (needed <= server->memory.machine_bytes)
+        return "maxmemory: raise it";
+    if (needed <= (uint64_t)server->settings->maxmemory)
+        return "the memory of its machine or container: raise that";
+    return "maxmemory and the memory of its machine or container: raise both";
 }
 
 /* For KEEPS_KEYS_TEXT. A member of a cluster can't run without persistence. */
@@ -136,20 +145,14 @@ void server_memory_start(struct server *server)
         server->shared.node->ignored_policy = s->maxmemory_policy;
         s->maxmemory_policy = POLICY_NOEVICTION; /* what CONFIG GET and INFO show */
     }
-    uint64_t needed = server->sizes.maxmemory_needed;
-    if (needed > (uint64_t)s->maxmemory)
+    if (server->sizes.maxmemory_needed != 0)
         log_event(LOG_WARNING, "maxmemory_too_low",
                   "maxmemory=%" PRId64 " needed=%" PRIu64
                   " shards=%u text=the server may take more "
-                  "than maxmemory: raise it, or lower shards, table-memory, cache-memory or "
-                  "block-cache-memory",
-                  s->maxmemory, needed, server->sizes.shards);
-    if (!warn_of_shards(server) && needed > server->memory.machine_bytes)
-        log_event(LOG_WARNING, "memory_limit_too_low",
-                  "needed=%" PRIu64 " shards=%u text=the server may exceed the memory of its "
-                  "machine or container: raise that, or lower table-memory, cache-memory or "
-                  "block-cache-memory",
-                  needed, server->sizes.shards);
+                  "than %s, or lower shards, table-memory, cache-memory or block-cache-memory",
+                  s->maxmemory, server->sizes.maxmemory_needed, server->sizes.shards,
+                  what_to_raise(server));
+    warn_of_shards(server);
     apply(server, s);
     warn_of_limits(server->shared.node);
 }
