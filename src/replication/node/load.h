@@ -49,4 +49,5 @@ struct node_load {
     int64_t values[NODE_LOAD_COUNT];
     uint64_t has_usage;                        /* 0: the node is loading, or runs an older build */
     struct node_usage usage[NODE_LOAD_SPACES]; /* by the keyspace's place */
+    struct node_usage local[NODE_LOAD_SPACES]; /* this node's own usage when the report arrived */
 };

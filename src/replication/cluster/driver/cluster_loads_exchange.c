@@ -163,6 +163,7 @@ void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body)
     size_t usage = body.len > values ? values + 1 + body.data[values] : body.len;
     usage = usage < body.len ? usage : body.len;
     body = cluster_usage_decode(slice_make(body.data + usage, body.len - usage), load);
+    cluster_usage_note_local(load, &c->shard->node->loads[0]);
     if (from != c->options.self)
         refused_decode(c->shard->node->refused, from, c->shard->now_us, body);
     flush_events_decode(c->shard->node->flush_events, c->shard->now_ms, body);

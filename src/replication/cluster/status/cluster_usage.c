@@ -4,8 +4,9 @@
 #include "cluster/status/cluster_hints.h"
 #include "cluster/view/cluster_look.h"
 
-#define ROW_BYTES  (1 + 1 + 4 + 8 + 8)
-#define NUMBER_MAX (UINT64_C(1) << 48) /* so that sums of all nodes do not overflow */
+#define ROW_BYTES      (1 + 1 + 4 + 8 + 8)
+#define NUMBER_MAX     (UINT64_C(1) << 48) /* so that sums of all nodes do not overflow */
+#define NO_INCARNATION UINT64_MAX
 
 _Static_assert(NODE_LOAD_SPACES == NODE_SPACES, "one for each place");
 
@@ -64,12 +65,28 @@ struct slice cluster_usage_decode(struct slice bytes, struct node_load *load)
     return valid ? bytes : slice_str("");
 }
 
+void cluster_usage_note_local(struct node_load *load, const struct node_load *own)
+{
+    for (unsigned place = 0; place < NODE_LOAD_SPACES; place++) {
+        const struct node_usage *u = &own->usage[place];
+        set(&load->local[place].keys, get(&u->keys));
+        set(&load->local[place].bytes, get(&u->bytes));
+        set(&load->local[place].incarnation,
+            get(&own->has_usage) ? get(&u->incarnation) : NO_INCARNATION);
+    }
+}
+
 /* --- the sum --- */
 
+struct part {
+    uint64_t keys, bytes;
+    unsigned replicas;
+};
+
 struct sum {
-    struct cluster_usage usage; /* total over the replicas that have reported */
-    unsigned replicas;          /* number of replicas that have reported */
-    bool moves;
+    struct part live, down; /* totals of the members that have reported */
+    unsigned own_replicas;  /* 0 unless this node is among them */
+    bool estimated, moves;
 };
 
 static unsigned partitions_of(const struct ring_map *map, const struct cluster_keyspace *k)
@@ -77,8 +94,41 @@ static unsigned partitions_of(const struct ring_map *map, const struct cluster_k
     return k->home != SLOT_NO_HOME ? 1 : ring_map_partitions(map);
 }
 
+static uint64_t scale(uint64_t value, uint64_t times, uint64_t parts)
+{
+    return (uint64_t)((double)value * (double)times / (double)parts + 0.5);
+}
+
+/* A member's last number, changed as this node's own has changed from `then` to `now`: a loss in
+ * proportion, and a gain by the number of replicas. */
+static uint64_t follow(uint64_t last, uint64_t then, uint64_t now, unsigned replicas,
+                       unsigned own_replicas)
+{
+    return now < then ? scale(last, now, then) : last + scale(now - then, replicas, own_replicas);
+}
+
+static void add_down(const struct cluster_facts *f, const struct cluster_keyspace *k, uint64_t node,
+                     unsigned owned, struct sum *sum)
+{
+    struct cluster_facts timeless = *f;
+    timeless.now_us = 0; /* so that no report has expired */
+    const struct node_load *load = cluster_load_of(&timeless, node);
+    if (load == NULL || !get(&load->has_usage) || sum->own_replicas == 0)
+        return;
+    const struct node_usage *last = &load->usage[k->place], *then = &load->local[k->place];
+    const struct node_usage *now = &f->node->loads[0].usage[k->place];
+    if (get(&then->incarnation) != k->incarnation || get(&now->incarnation) != k->incarnation)
+        return; /* the keyspace was created or flushed since */
+    bool had_keys = get(&last->incarnation) == k->incarnation;
+    sum->down.replicas += owned;
+    sum->down.keys += follow(had_keys ? get(&last->keys) : 0, get(&then->keys), get(&now->keys),
+                             owned, sum->own_replicas);
+    sum->down.bytes += follow(had_keys ? get(&last->bytes) : 0, get(&then->bytes), get(&now->bytes),
+                              owned, sum->own_replicas);
+}
+
 static void add_node(const struct cluster_facts *f, const struct cluster_keyspace *k, uint64_t node,
-                     bool takes_old, struct sum *sum)
+                     struct sum *sum)
 {
     const struct ring_map *map = cluster_state_map(f->view->state);
     unsigned first = k->home != SLOT_NO_HOME ? slot_home_partition(k->home) : 0, owned = 0;
@@ -94,52 +144,38 @@ static void add_node(const struct cluster_facts *f, const struct cluster_keyspac
         return;
     const struct node_load *load = cluster_load_of(f, node);
     if (load == NULL || !get(&load->has_usage) || !cluster_look_live(f->view, node)) {
-        struct cluster_facts timeless = *f;
-        timeless.now_us = 0; /* so that no report has expired */
-        load = takes_old ? cluster_load_of(&timeless, node) : NULL;
-        sum->usage.estimated |= k->home == SLOT_NO_HOME;
-    }
-    if (load == NULL || !get(&load->has_usage))
+        sum->estimated |= k->home == SLOT_NO_HOME;
+        add_down(f, k, node, owned, sum);
         return;
+    }
     const struct node_usage *u = &load->usage[k->place];
-    sum->replicas += owned;
+    sum->live.replicas += owned;
     if (get(&u->incarnation) != k->incarnation) /* the keyspace was empty, or was flushed since */
         return;
-    sum->usage.keys += get(&u->keys);
-    sum->usage.bytes += get(&u->bytes);
-    sum->usage.estimated |= get(&u->estimated) != 0;
-}
-
-static uint64_t scale(uint64_t value, unsigned partitions, unsigned replicas)
-{
-    return (uint64_t)((double)value * partitions / replicas + 0.5);
-}
-
-static struct sum add_nodes(const struct cluster_facts *f, const struct cluster_keyspace *k,
-                            bool takes_old)
-{
-    const struct ring_map *map = cluster_state_map(f->view->state);
-    unsigned count;
-    const struct ring_member *members = ring_map_members(map, &count);
-    struct sum sum = {0};
-    add_node(f, k, f->view->self, takes_old, &sum);
-    bool whole = sum.replicas == partitions_of(map, k);
-    for (unsigned i = 0; i < count && !whole; i++)
-        if (members[i].id != f->view->self)
-            add_node(f, k, members[i].id, takes_old, &sum);
-    return sum;
+    sum->live.keys += get(&u->keys);
+    sum->live.bytes += get(&u->bytes);
+    sum->estimated |= get(&u->estimated) != 0;
 }
 
 struct cluster_usage cluster_usage(const struct cluster_facts *f, const struct cluster_keyspace *k)
 {
-    unsigned partitions = partitions_of(cluster_state_map(f->view->state), k);
-    struct sum sum = add_nodes(f, k, false);
-    if (sum.usage.estimated && !sum.moves && k->home == SLOT_NO_HOME)
-        sum = add_nodes(f, k, true);
-    if (sum.replicas == 0)
+    const struct ring_map *map = cluster_state_map(f->view->state);
+    unsigned count, partitions = partitions_of(map, k);
+    const struct ring_member *members = ring_map_members(map, &count);
+    struct sum sum = {0};
+    add_node(f, k, f->view->self, &sum);
+    sum.own_replicas = sum.live.replicas;
+    for (unsigned i = 0; i < count && sum.own_replicas < partitions; i++)
+        if (members[i].id != f->view->self)
+            add_node(f, k, members[i].id, &sum);
+    if (sum.live.replicas == 0)
         return (struct cluster_usage){0};
-    return (struct cluster_usage){.known = true,
-                                  .estimated = sum.usage.estimated || sum.moves,
-                                  .keys = scale(sum.usage.keys, partitions, sum.replicas),
-                                  .bytes = scale(sum.usage.bytes, partitions, sum.replicas)};
+    if (sum.moves)
+        sum.down = (struct part){0};
+    unsigned replicas = sum.live.replicas + sum.down.replicas;
+    return (struct cluster_usage){
+        .known = true,
+        .estimated = sum.estimated || sum.moves,
+        .keys = scale(sum.live.keys + sum.down.keys, partitions, replicas),
+        .bytes = scale(sum.live.bytes + sum.down.bytes, partitions, replicas)};
 }

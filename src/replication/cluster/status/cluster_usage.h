@@ -19,7 +19,8 @@ struct cluster_usage {
  * of the members, and scales the sum by the number of replicas that these members hold.
  *
  * A member that is down counts with its last report, since hash tags can put most keys into a few
- * partitions. So its share of later changes is missing. It is left out while partitions move. */
+ * partitions. That report is taken to have changed as this node's own numbers have since. It is
+ * left out while partitions move, and after a flush. */
 struct cluster_usage cluster_usage(const struct cluster_facts *f, const struct cluster_keyspace *k);
 
 void cluster_usage_store(struct node_load *load, unsigned place, struct node_usage usage);
@@ -28,3 +29,5 @@ void cluster_usage_encode(const struct node_load *load, struct buffer *out);
 /* Takes any bytes. If they are malformed, `load` has no usage afterwards. Returns the
  * bytes that follow. */
 struct slice cluster_usage_decode(struct slice bytes, struct node_load *load);
+/* Call it after each report, with this node's load as `own`. */
+void cluster_usage_note_local(struct node_load *load, const struct node_load *own);

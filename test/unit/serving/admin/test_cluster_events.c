@@ -242,8 +242,22 @@ static void report(unsigned member, uint64_t keys)
         assert_false(load->has_usage);
     }
     cluster_usage_decode(buffer_slice(&bytes), load);
+    if (member == 0) /* this node's own usage has an incarnation also without keys */
+        cluster_usage_store(load, 0, sent.usage[0]);
+    cluster_usage_note_local(load, &node->node->loads[0]);
     load->node = fake_member(member);
     load->told_us = 1;
+}
+
+/* The first `members` members report `keys` in each partition. */
+static void report_evenly(unsigned members, uint64_t keys)
+{
+    for (unsigned m = 0; m < members; m++) {
+        unsigned owned = 0;
+        for (unsigned p = 0; p < FAKE_PARTITIONS; p++)
+            owned += owns(m, p);
+        report(m, owned * keys);
+    }
 }
 
 static void test_usage(void **state)
@@ -276,6 +290,14 @@ static void test_usage(void **state)
         for (unsigned m = 0; m < 4; m++)
             report(m, owns(m, p) ? 3200 : 0);
         assert_int_equal(usage_of(keyspace_zero()).keys, 3200);
+    }
+    for (uint64_t before = 0; before <= 100; before += 100) { /* evenly spread keys come and go */
+        report_evenly(4, before);
+        for (uint64_t after = 0; after <= 1000; after += 50) {
+            report_evenly(3, after);
+            assert_int_equal(usage_of(keyspace_zero()).keys, after * FAKE_PARTITIONS);
+            assert_int_equal(usage_of(keyspace_zero()).bytes, 10 * after * FAKE_PARTITIONS);
+        }
     }
 
     struct cluster_keyspace k = keyspace_zero();
