@@ -210,13 +210,13 @@ static bool may_close(const struct server *server)
 static void close_stranded(struct server_watch *w, bool hung)
 {
     const struct shard_thread_shared *shared = &w->server->shared;
-    if (!hung || !may_close(w->server)) {
+    if (!hung || !may_close(w->server))
         w->closing_us = 0;
-        return;
-    }
-    if (w->closing_us == 0)
+    else if (w->closing_us == 0)
         w->closing_us = os_mono_us();
     stand_in_close_refused(w->stand_in, w->closing_us, os_mono_us());
+    if (w->closing_us == 0)
+        return;
     for (unsigned s = 0; s < shared->count; s++) {
         struct sever_set *sockets = &shared->threads[s]->sockets;
         if (w->shards[s].still_ms < STILL_MS)

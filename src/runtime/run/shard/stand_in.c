@@ -44,6 +44,7 @@ struct stand_in {
     unsigned count, waits_ms;
     int64_t next_id;
     bool certain;
+    bool closes;                                  /* stranded clients are closed */
     struct client *clients[STAND_IN_CLIENTS_MAX]; /* oldest first */
 };
 
@@ -91,7 +92,8 @@ void stand_in_take_etcd(struct stand_in *s, int fd)
 
 void stand_in_close_refused(struct stand_in *s, uint64_t since_us, uint64_t now_us)
 {
-    for (unsigned i = 0; i < s->count; i++) {
+    s->closes = since_us != 0;
+    for (unsigned i = 0; s->closes && i < s->count; i++) {
         struct client *c = s->clients[i];
         c->closing |= c->refused && now_us >= stranded_due_us(since_us, c->connected_us);
     }
@@ -208,6 +210,12 @@ static bool is_greeting(struct client *c, const struct slice *args, unsigned arg
     return select || reads;
 }
 
+static bool subscribes(struct slice name)
+{
+    return slice_is_word(name, "SUBSCRIBE") || slice_is_word(name, "PSUBSCRIBE") ||
+           slice_is_word(name, "SSUBSCRIBE");
+}
+
 /* Returns false if the command must wait until the disk is certain to be hung. */
 static bool answer(const struct stand_in *s, struct client *c, const struct slice *args,
                    unsigned argc)
@@ -241,6 +249,8 @@ static bool answer(const struct stand_in *s, struct client *c, const struct slic
                (slice_is_word(args[0], "CLUSTER") && argc == 2 &&
                 slice_is_word(args[1], "STATUS"))) {
         disk_error(s, c);
+    } else if (s->certain && s->closes && subscribes(args[0])) {
+        c->closing = true; /* an error to its own resubscription ends a program of ioredis */
     } else if (s->certain) {
         disk_error(s, c);
         c->refused = true;
@@ -420,7 +430,7 @@ void stand_in_end(struct stand_in *s)
         s->handlers.give_back(s->ctx, c->fd, &talk);
         c->fd = -1;
     }
-    s->certain = false;
+    s->certain = s->closes = false;
 }
 
 struct stand_in *stand_in_create(const struct stand_in_handlers *handlers, void *ctx)

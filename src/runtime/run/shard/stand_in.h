@@ -46,7 +46,8 @@ void stand_in_take(struct stand_in *s, int fd, bool is_unix);
 /* The same for a client of the etcd port, once the hang is certain. A request in plain HTTP/1 gets
  * 503. Other clients are closed. */
 void stand_in_take_etcd(struct stand_in *s, int fd);
-/* Closes the clients that were refused and are due (command/stranded.h). Times are monotonic. */
+/* Closes the clients that were refused and are due (command/stranded.h), and from now on those that
+ * subscribe. Times are monotonic. since_us 0 means that no clients are closed. */
 void stand_in_close_refused(struct stand_in *s, uint64_t since_us, uint64_t now_us);
 /* Serves the clients that have input, or sleeps for up to timeout_ms. `waits_ms` is how long the
  * disk has not answered. */

@@ -306,6 +306,18 @@ static void test_refused_clients_are_closed(void **state)
     close(admin);
 }
 
+static void test_subscribers_are_closed_instead_of_refused(void **state)
+{
+    int fd = client_new(*state);
+    stand_in_close_refused(*state, 0, os_mono_us());
+    assert_string_equal(talk(*state, fd, "SUBSCRIBE news\r\n", true), DOWN);
+    stand_in_close_refused(*state, os_mono_us(), os_mono_us());
+    close(fd);
+    fd = client_new(*state);
+    assert_string_equal(talk(*state, fd, "PSUBSCRIBE news:*\r\n", true), "(closed)");
+    close(fd);
+}
+
 static void test_etcd_port(void **state)
 {
     int fds[3][2];
@@ -339,6 +351,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_unix_socket_needs_no_tls, setup, teardown),
         cmocka_unit_test_setup_teardown(test_more_after_the_end, setup, teardown),
         cmocka_unit_test_setup_teardown(test_refused_clients_are_closed, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_subscribers_are_closed_instead_of_refused, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_etcd_port, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
