@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/glob.h"
+#include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
 #include "base/planted.h"
@@ -18,15 +19,26 @@
 /* Limit on a list's key names in one shard. A larger reply would be refused anyway. */
 #define NAMES_BYTES_MAX SCRIPT_REPLY_BYTES_MAX
 #define HEAD_BYTES      13 /* u32 length | u64 expire_ms | u8 type, before each name */
-/* Limit on a script's patterns, each of which counts LIST_BYTES beside its text. While a list
- * exists, each write of its shards is matched against it. */
+/* Limit on a script's patterns, each of which counts LIST_BYTES beside its text. A write is
+ * matched against all lists of a tag, so each further list of one counts SAME_TAG_BYTES. */
 #define PATTERNS_BYTES_MAX   (UINT64_C(8) << 20)
 #define LIST_BYTES           1024
-#define FED_PREFIX_BYTES_MAX 1024 /* its range is sent to every partition */
+#define SAME_TAG_BYTES       (16 * 1024)
+#define TAG_BYTES_MAX        256        /* a tag is the start of a pattern's fixed prefix */
+#define TAG_KEYSPACE         UINT32_MAX /* no list has it */
+#define FED_PREFIX_BYTES_MAX 1024       /* its range is sent to every partition */
+
+struct watch { /* the parts that track one shard's writes; it exists while there are any */
+    struct shard_watcher watcher;
+    struct map *by_tag;               /* a list_head of parts */
+    unsigned tags[TAG_BYTES_MAX + 1]; /* how many there are of each length */
+    size_t longest;                   /* no tag is longer */
+};
 
 struct part { /* one shard's part of a list; used by its thread or while it is held */
     struct env_task task;
-    struct shard_watcher watcher;
+    struct watch *watch;   /* NULL until it has begun */
+    struct list_node link; /* in by_tag */
     struct key_list *list;
     struct shard *on;
     struct engine_scan scan;
@@ -44,7 +56,8 @@ struct part { /* one shard's part of a list; used by its thread or while it is h
 struct key_list {
     struct key_list *next;
     /* These two are only in the first, newest list. */
-    struct map *by_pattern; /* u32 keyspace | pattern: the newest list, which begins lowest */
+    struct map *by_pattern; /* u32 keyspace | pattern: the newest list, which begins lowest.
+                             * Also TAG_KEYSPACE | tag: any list that tracks writes by it */
     uint64_t patterns_bytes;
     uint32_t keyspace;
     struct slice pattern; /* owned */
@@ -75,6 +88,77 @@ static bool matches(const struct key_list *list, const struct key *key)
 {
     return key->keyspace == list->keyspace &&
            (list->all || glob_match(list->pattern, key->bytes, false));
+}
+
+static struct slice tag_of(struct slice pattern)
+{
+    struct slice prefix = glob_prefix(pattern);
+    return slice_make(prefix.data, prefix.len < TAG_BYTES_MAX ? prefix.len : TAG_BYTES_MAX);
+}
+
+/* --- tracking writes --- */
+
+static void part_check_bytes(struct part *p);
+
+static void on_put(struct shard_watcher *watcher, const struct key *key)
+{
+    struct watch *w = container_of(watcher, struct watch, watcher);
+    for (size_t len = 0; len <= w->longest && len <= key->bytes.len; len++) {
+        struct list_head *parts =
+            w->tags[len] > 0 ? map_get(w->by_tag, slice_make(key->bytes.data, len)) : NULL;
+        if (parts == NULL || PLANTED(home_list_misses_writes))
+            continue;
+        list_foreach (node, parts) {
+            struct part *p = list_entry(node, struct part, link);
+            if (p->st < 0 || !matches(p->list, key))
+                continue;
+            cold_keys_add(&p->written, key);
+            part_check_bytes(p);
+        }
+    }
+}
+
+static struct watch *watch_of(struct shard *s)
+{
+    for (struct shard_watcher *watcher = s->watchers; watcher != NULL; watcher = watcher->next)
+        if (watcher->put == on_put)
+            return container_of(watcher, struct watch, watcher);
+    struct watch *w = mem_zalloc(sizeof(*w));
+    w->watcher.put = on_put;
+    w->by_tag = map_create(s->node->hash_seed);
+    shard_watch(s, &w->watcher);
+    return w;
+}
+
+static void part_watch(struct part *p)
+{
+    struct slice tag = tag_of(p->list->pattern);
+    struct watch *w = p->watch = watch_of(p->on);
+    struct list_head *parts = map_get(w->by_tag, tag);
+    if (parts == NULL) {
+        parts = mem_alloc(sizeof(*parts));
+        list_init(parts);
+        map_put(w->by_tag, tag, parts);
+        w->tags[tag.len]++;
+        w->longest = tag.len > w->longest ? tag.len : w->longest;
+    }
+    list_push_back(parts, &p->link);
+}
+
+static void part_unwatch(struct part *p)
+{
+    struct slice tag = tag_of(p->list->pattern);
+    struct watch *w = p->watch;
+    list_remove(&p->link);
+    if (!list_empty(map_get(w->by_tag, tag)))
+        return;
+    free(map_remove(w->by_tag, tag));
+    w->tags[tag.len]--;
+    if (map_count(w->by_tag) > 0)
+        return;
+    shard_unwatch(p->on, &w->watcher);
+    map_free(w->by_tag);
+    free(w);
 }
 
 /* --- freeing --- */
@@ -124,7 +208,7 @@ static void part_fail(struct part *p, int st)
 static void part_leave(struct env_task *task, struct shard *on)
 {
     struct part *p = container_of(task, struct part, task);
-    shard_unwatch(on, &p->watcher);
+    part_unwatch(p);
     buffer_free(&p->last);
     part_empty(p);
     send(p, on, p->list->home, on_left);
@@ -183,15 +267,6 @@ static void part_check_bytes(struct part *p)
     if (p->names.len > NAMES_BYTES_MAX || p->written.bytes > NAMES_BYTES_MAX ||
         all > shares_limit(p->on->node, SHARE_KEY_LISTS))
         part_fail(p, ST_LIMIT);
-}
-
-static void on_put(struct shard_watcher *watcher, const struct key *key)
-{
-    struct part *p = container_of(watcher, struct part, watcher);
-    if (p->st < 0 || !matches(p->list, key) || PLANTED(home_list_misses_writes))
-        return;
-    cold_keys_add(&p->written, key);
-    part_check_bytes(p);
 }
 
 /* Returns false if the name does not match. */
@@ -295,12 +370,11 @@ static void part_begin(struct env_task *task, struct shard *on)
 {
     struct part *p = container_of(task, struct part, task);
     struct slice from = buffer_slice(&p->list->from), end = buffer_slice(&p->list->end);
-    if (p->watcher.put == NULL) {
+    if (p->watch == NULL) {
         p->batch_rows = BATCH_ROWS;
         p->over = end.len > 0 && slice_compare(from, end) >= 0;
         buffer_append_slice(&p->last, from);
-        p->watcher.put = on_put;
-        shard_watch(on, &p->watcher);
+        part_watch(p);
     }
     if (p->list->partition >= 0)
         drive_later(p);
@@ -459,7 +533,12 @@ static int list_add(struct key_list **lists, struct shard *home, const struct ke
                     struct slice name)
 {
     struct key_list *first = *lists;
-    uint64_t bytes = (first != NULL ? first->patterns_bytes : 0) + LIST_BYTES + query->pattern.len;
+    BUFFER_AUTO struct buffer tag = {0};
+    buffer_append_u32(&tag, TAG_KEYSPACE);
+    buffer_append_slice(&tag, tag_of(query->pattern));
+    bool same = first != NULL && map_get(first->by_pattern, buffer_slice(&tag)) != NULL;
+    uint64_t bytes = (first != NULL ? first->patterns_bytes : 0) +
+                     (same ? SAME_TAG_BYTES : LIST_BYTES) + query->pattern.len;
     if (first != NULL && bytes > PATTERNS_BYTES_MAX)
         return ST_LIMIT;
     struct key_list *list = list_create(home, query);
@@ -473,6 +552,8 @@ static int list_add(struct key_list **lists, struct shard *home, const struct ke
     if (first != NULL)
         first->by_pattern = NULL;
     map_put(list->by_pattern, name, list);
+    if (!query->fed)
+        map_put(list->by_pattern, buffer_slice(&tag), list);
     list->next = first;
     *lists = list;
     return ST_AGAIN;

@@ -236,7 +236,8 @@ bool eval_call_command(struct eval_run *run, struct call *sub)
     }
     if ((cmd->flags & CMD_ALL) || (lists_keys(cmd) && sub->script != NULL)) {
         overlay_rows_reach_all(run->rows, (cmd->flags & CMD_ALL) != 0);
-        if (run->rows->missed)
+        /* With all shards, a run that has missed something goes on to find its other patterns. */
+        if (run->rows->missed && (!lists_keys(cmd) || run->rows->outer->shards_wanted != 0))
             return false;
     }
     if (cmd->first > 0) {

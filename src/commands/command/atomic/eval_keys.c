@@ -49,11 +49,13 @@ static void add_found(struct call *c, struct overlay_rows *rows, struct key_page
             struct key key = key_of(c, rows, row.name);
             if (overlay_get(rows->overlay, &key, &record))
                 continue;
-            if (row.written)
+            if (row.written) {
                 live = rows->below->read_listed(rows, &key, &record) == 0 &&
                        record_live(&record, c->now_ms);
-            else if (page->stale && rows->below->read_listed(rows, &key, &record) == 0)
+            } else if (page->stale && rows->below->read_listed(rows, &key, &record) == 0) {
                 live = record_live(&record, c->now_ms);
+                row.type = live ? record_type(&record) : row.type;
+            }
         }
         if (live)
             add(n, row.name, row.written ? record_type(&record) : row.type);
