@@ -409,7 +409,6 @@ static inline __attribute__((always_inline)) bool run(struct session *s, struct 
             return false;
         }
         if (fetch_gives_up(c, &s->fetches)) {
-            reply_error(c, FETCH_ROUNDS_TEXT);
             fetch_failed(s, c, output_start);
             return true;
         }

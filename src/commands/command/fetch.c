@@ -236,14 +236,15 @@ static bool out_of_time(const struct call *c, struct fetch_tries *tries)
     uint64_t now_us = (env->ops->ran_us != NULL ? env->ops->ran_us : env->ops->now_mono_us)(env);
     if (tries->overflowed_us == 0)
         tries->overflowed_us = now_us;
-    return now_us > tries->overflowed_us + call_time_ns_max(c, false) / 1000;
+    tries->late = now_us > tries->overflowed_us + call_time_ns_max(c, false) / 1000;
+    return tries->late;
 }
 
 /* A fetch reads inline what the system still has in its page cache, and the cache exceeds its size
  * meanwhile. So rows beyond the cache can be at hand together, but not beyond the node's memory.
  * Rows that have to come from the disk evict one another before the fetch ends. If other commands
  * have evicted them, few of the command's own rows are resident, and it keeps trying. */
-bool fetch_gives_up(const struct call *c, struct fetch_tries *tries)
+static bool is_hopeless(const struct call *c, struct fetch_tries *tries)
 {
     unsigned *rounds = &tries->rounds;
     uint64_t memory_bytes = __atomic_load_n(&c->node->large.machine_bytes, __ATOMIC_RELAXED);
@@ -277,4 +278,12 @@ bool fetch_gives_up(const struct call *c, struct fetch_tries *tries)
     c->cold->evicted = c->cold->count > 0;
     *rounds += far_beyond ? FAR_BEYOND_ROUNDS : overflows ? FETCH_OVERFLOW_ROUNDS : 1;
     return *rounds > FETCH_ROUNDS_MAX;
+}
+
+bool fetch_gives_up(struct call *c, struct fetch_tries *tries)
+{
+    if (!is_hopeless(c, tries))
+        return false;
+    reply_error(c, FETCH_ROUNDS_TEXT "%s", tries->late ? " or script-time-max" : "");
+    return true;
 }

@@ -8,6 +8,7 @@ struct fetch;
 struct fetch_tries { /* of one command; zeroed at its start */
     unsigned rounds;
     uint64_t overflowed_us; /* the thread's CPU time when its rows first exceeded the cache, or 0 */
+    bool late;              /* it has spent its time limit since then */
 };
 
 /* A command whose keys are still cold after FETCH_ROUNDS_MAX fetches is refused with this error.
@@ -26,6 +27,6 @@ void fetch_begin(struct call *c, void (*done)(void *owner, int error), void *own
 /* The rows of the calling shard that the fetch waits for. More may be added while some are left. */
 struct cold_rows *fetch_rows(struct fetch *f);
 void fetch_cancel(struct fetch *f); /* NULL is allowed */
-/* Call after a run that ended with ST_COLD. Returns true if the command is to be refused with
+/* Call after a run that ended with ST_COLD. Returns true after refusing the command with
  * FETCH_ROUNDS_TEXT. */
-bool fetch_gives_up(const struct call *c, struct fetch_tries *tries);
+bool fetch_gives_up(struct call *c, struct fetch_tries *tries);

@@ -545,7 +545,6 @@ static enum item_result item_run(struct part *part, struct item *item, struct fr
                                  __atomic_load_n(&w->client.closed, __ATOMIC_RELAXED))) {
         if (!fetch_gives_up(&c, &part->fetches))
             return item_fetch(part, &c);
-        reply_error(&c, FETCH_ROUNDS_TEXT);
     }
     part->slowed = false;
     part->fetches = (struct fetch_tries){0};
