@@ -72,7 +72,8 @@ static bool has_code(struct slice error, const char *code)
 
 static bool administers(const struct command *cmd)
 {
-    return (cmd->flags & (CMD_ADMIN | CMD_KEYSPACES)) || cmd->group == GROUP_CLUSTER;
+    return (cmd->flags & (CMD_ADMIN | CMD_KEYSPACES)) || cmd->group == GROUP_CLUSTER ||
+           strncmp(cmd->name, "function|", strlen("function|")) == 0;
 }
 
 void stranded_note_error(struct session *s, const struct command *cmd, struct slice error)
@@ -104,6 +105,15 @@ static bool awaits_hung_disk(const struct session *s)
            s->gates[s->gate_first].turn > s->shard->committed_turn;
 }
 
+/* Waits for other nodes time out, but those for a stalled shard of this node do not. */
+static bool is_overdue(const struct session *s, uint64_t due_us)
+{
+    const struct node *node = s->front->node;
+    uint64_t from_us = s->active_us > due_us ? s->active_us : due_us;
+    return node_disk_hung(node) && s->wait != WAIT_NONE && s->wait != WAIT_PAUSE &&
+           front_now_us(s->front) >= from_us + 2 * timing_command_us(node);
+}
+
 /* session_run() begins nothing in a closing session. A wait for answers runs to its end. */
 static void close_after_replies(struct session *s)
 {
@@ -120,10 +130,12 @@ static void close_after_replies(struct session *s)
 bool stranded_tick(struct session *s)
 {
     uint64_t since_us = s->front->stranded.since_us;
-    if (likely(since_us == 0) || s->of_etcd_port ||
-        front_now_us(s->front) < stranded_due_us(since_us, s->created_us))
+    if (likely(since_us == 0) || s->of_etcd_port)
         return true;
-    bool stuck = awaits_hung_disk(s);
+    uint64_t due_us = stranded_due_us(since_us, s->created_us);
+    if (front_now_us(s->front) < due_us)
+        return true;
+    bool stuck = awaits_hung_disk(s) || is_overdue(s, due_us);
     if (!s->closing && (stuck || was_refused(s) || awaits_other_nodes(s)))
         close_after_replies(s);
     return !stuck;

@@ -40,24 +40,45 @@ static int compare_u64(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* A node that is cut off knows no leaders. It names an owner on the other side, where the majority
+static bool hears(const struct call *c, uint64_t node)
+{
+    struct cluster_facts facts = cluster_look_facts(c);
+    return cluster_look_how(facts.view, node) == CLUSTER_ALIVE &&
+           cluster_reaches(&facts, c->shard->env, node);
+}
+
+/* Whether this member hears no majority. Suspects count as lost: after a silent cut, the node stops
+ * naming them as leaders long before it misses its links. */
+static bool is_apart(const struct call *c, const struct cluster_view *view)
+{
+    unsigned count, heard = 0;
+    if (node_loading(c->node) || view->removed || cluster_look_self(view) == NULL)
+        return false;
+    const struct ring_member *members = ring_map_members(cluster_state_map(view->state), &count);
+    for (unsigned i = 0; i < count; i++)
+        heard += hears(c, members[i].id);
+    return count >= STRANDED_MEMBERS_MIN && 2 * heard <= count;
+}
+
+/* A node that is apart knows no leaders. It names an owner on the other side, where the majority
  * may be. */
-static uint64_t server_of(const struct call *c, const struct cluster_view *view, unsigned partition)
+static uint64_t server_of(const struct call *c, const struct cluster_view *view, unsigned partition,
+                          bool apart)
 {
     const struct ring_row *row = cluster_view_row(view, partition);
-    if (c->front->stranded.cut_off && row != NULL && !cluster_look_served(c, partition, row)) {
-        struct cluster_facts facts = cluster_look_facts(c);
+    if (apart && row != NULL && !cluster_look_served(c, partition, row)) {
         for (unsigned i = 0; i < row->owners.count; i++)
-            if (!cluster_reaches(&facts, c->shard->env, row->owners.list[i].node))
+            if (!hears(c, row->owners.list[i].node))
                 return row->owners.list[i].node;
     }
     return cluster_look_server(c, view, partition);
 }
 
 static struct served served_of(const struct call *c, const struct cluster_view *view,
-                               unsigned partition)
+                               unsigned partition, bool apart)
 {
-    struct served s = {.by = server_of(c, view, partition), .partition = (uint16_t)partition};
+    struct served s = {.by = server_of(c, view, partition, apart),
+                       .partition = (uint16_t)partition};
     const struct ring_row *row = cluster_view_row(view, partition);
     for (unsigned i = 0; row != NULL && i < row->owners.count; i++) {
         if (row->owners.list[i].node != s.by)
@@ -93,8 +114,9 @@ static struct served *serve_all(const struct call *c, const struct cluster_view 
 {
     unsigned partitions = ring_map_partitions(cluster_state_map(view->state));
     struct served *all = mem_alloc(partitions * sizeof(*all));
+    bool apart = is_apart(c, view);
     for (unsigned i = 0; i < partitions; i++)
-        all[i] = served_of(c, view, i);
+        all[i] = served_of(c, view, i, apart);
     *ret_partitions = partitions;
     return all;
 }
@@ -364,8 +386,9 @@ void cmd_cluster_slots(struct call *c)
     /* Any one master would be a guess. After an error these libraries ask the next node; redis-py 4
      * looks for the code in the text behind it. */
     struct cluster_facts facts = cluster_look_facts(c);
-    if (c->front->stranded.lacking_us != 0 && cluster_client_adds_up(c->session) &&
-        cluster_lacks_members(&facts, c->shard->env)) {
+    char why[CLUSTER_REASON_BYTES];
+    if (cluster_client_adds_up(c->session) && is_apart(c, view) &&
+        !cluster_serving(&facts, c->shard->env, why, sizeof(why))) {
         reply_error(c,
                     "CLUSTERDOWN this node is cut off; CLUSTERDOWN sends clients to other nodes");
         return;

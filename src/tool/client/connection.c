@@ -143,6 +143,11 @@ static int shake(struct connection *c, struct failure *failure)
             return st;
         if (shaken == 0) /* tickets may have come with it */
             return read_text(c, failure);
+        if (shaken == ST_CLOSED)
+            return failure_set(failure, ST_CLOSED,
+                               "%s closed the connection during the TLS handshake. Its disk may "
+                               "hang: see its log, or ask another node.",
+                               c->name);
         if (shaken != ST_AGAIN)
             return secure_refused(c->tls, c->name, failure);
         st = wait_for(c, POLLIN, since_ms, "speaks no TLS, or is slow: nothing came", failure);

@@ -19,6 +19,7 @@
 #include "command/backlog.h"
 #include "command/front.h"
 #include "command/front_state.h"
+#include "command/held_up.h"
 #include "command/only_reads.h"
 #include "command/session.h"
 #include "net/loop.h"
@@ -920,7 +921,7 @@ static void end_held_up(struct shard_thread *t)
         "-CLUSTERDOWN the disk of this node does not answer: the command was not carried out\r\n";
     list_foreach (node, &t->conns.all) {
         struct conn *c = list_entry(node, struct conn, link);
-        if (c->socket.closing || !session_needs_shards(c->session))
+        if (c->socket.closing || !held_up_is_refused(c->session))
             continue;
         bool quiet = c->socket.layer == NULL && !c->socket.sending &&
                      session_output_pending(c->session) == 0;

@@ -236,6 +236,9 @@ static bool answer(const struct stand_in *s, struct client *c, const struct slic
         c->closing = true;
     } else if (slice_is_word(args[0], "SENTINEL") && s->certain) {
         c->closing = true; /* libraries ask the next Sentinel then, but not after an error reply */
+    } else if (s->certain && s->closes && subscribes(args[0]) &&
+               (c->authenticated || !s->handlers.knows_users(s->ctx))) {
+        c->closing = true; /* an error to its own resubscription ends a program of ioredis */
     } else if (!c->authenticated) {
         error(c, "NOAUTH Authentication required.");
     } else if ((slice_is_word(args[0], "PING") || slice_is_word(args[0], "HEARTBEAT")) &&
@@ -249,8 +252,6 @@ static bool answer(const struct stand_in *s, struct client *c, const struct slic
                (slice_is_word(args[0], "CLUSTER") && argc == 2 &&
                 slice_is_word(args[1], "STATUS"))) {
         disk_error(s, c);
-    } else if (s->certain && s->closes && subscribes(args[0])) {
-        c->closing = true; /* an error to its own resubscription ends a program of ioredis */
     } else if (s->certain) {
         disk_error(s, c);
         c->refused = true;

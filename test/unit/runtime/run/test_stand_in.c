@@ -16,6 +16,7 @@
 #define TURNS 3 /* enough for the requests in these tests */
 
 static const char *password; /* NULL: none is needed */
+static bool several_users;
 static int given_back;       /* the descriptor that was handed back; -1: none */
 static uint8_t protocol;     /* that connection's RESP version */
 static char input[200];      /* that connection's unprocessed input */
@@ -27,7 +28,7 @@ static bool needs_password(void *ctx)
 
 static bool knows_users(void *ctx)
 {
-    return true;
+    return !several_users;
 }
 
 static bool matches(void *ctx, struct slice given)
@@ -66,6 +67,7 @@ static const struct stand_in_handlers handlers = {needs_password, knows_users, m
 static int setup(void **state)
 {
     password = NULL;
+    several_users = false;
     given_back = -1;
     *state = stand_in_create(&handlers, NULL);
     return 0;
@@ -315,6 +317,13 @@ static void test_subscribers_are_closed_instead_of_refused(void **state)
     close(fd);
     fd = client_new(*state);
     assert_string_equal(talk(*state, fd, "PSUBSCRIBE news:*\r\n", true), "(closed)");
+    close(fd);
+    password = "secret";
+    fd = client_new(*state);
+    assert_memory_equal(talk(*state, fd, "SUBSCRIBE news\r\n", true), "-NOAUTH", 7);
+    several_users = true; /* so no login can be checked */
+    assert_string_equal(talk(*state, fd, "AUTH app x\r\nSUBSCRIBE news\r\n", true),
+                        DOWN "(closed)");
     close(fd);
 }
 

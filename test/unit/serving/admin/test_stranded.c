@@ -2,6 +2,8 @@
 #include "node/timing.h" /* before `node`, which its parameters would shadow */
 
 #include "command/abandoned.h"
+#include "command/held_up.h"
+#include "command/session_state.h"
 #include "command/stranded.h"
 #include "handlers/fake_relay.h"
 
@@ -83,6 +85,7 @@ static void test_who_is_closed(void **state)
         refused("get", "k", "WRONGTYPE Operation against a key"),
         refused("cluster", "weight", "CLUSTERDOWN the cluster log has no leader"),
         refused("acl", "setuser", "CLUSTERDOWN the cluster log has no leader"),
+        refused("function", "list", "CLUSTERDOWN this node reaches no majority"),
     };
     set_reach(CLUSTER_DEAD, CLUSTER_DEAD);
     pass(STRANDED_CUT_OFF_US - 1);
@@ -164,6 +167,38 @@ static void test_hung_disk(void **state)
     assert_false(is_closed(client));
 }
 
+static void test_wait_for_a_stalled_shard(void **state)
+{
+    struct fake_client *c = connect_with("PING");
+    session_park(c->session, WAIT_PENDING);
+    pass(100 * S);
+    assert_true(session_tick(c->session));
+    node->node->disk_hung = true;
+    pass(2 * timing_command_us(node->node) - 1); /* a reply of another node may still come */
+    assert_true(session_tick(c->session));
+    pass(1);
+    assert_false(session_tick(c->session));
+    assert_false(is_closed(client));
+}
+
+static bool is_refused_in_hold(const char *name)
+{
+    const struct slice argv[] = {slice_str(name), slice_str("status")};
+    struct session s = {.front = client->home->front, .wait = WAIT_HOLD, .batch_len = 1};
+    s.batch[0].command = command_resolve(argv, 2);
+    return held_up_is_refused(&s);
+}
+
+static void test_short_stall_refuses_only_status(void **state)
+{
+    assert_true(is_refused_in_hold("status"));
+    assert_true(is_refused_in_hold("cluster"));
+    assert_false(is_refused_in_hold("info"));
+    node->node->disk_hung = true;
+    assert_true(is_refused_in_hold("info"));
+    assert_false(held_up_is_refused(client->session));
+}
+
 /* The watchdog abandons the sessions whose sockets it shuts down. */
 static void test_severed_sessions_begin_nothing(void **state)
 {
@@ -193,14 +228,33 @@ static void test_two_members(void **state)
     assert_false(is_closed(c));
 }
 
+static void expect_no_own_slots(void)
+{
+    const char *own = strstr(ask_text("CLUSTER NODES"), "myself");
+    assert_non_null(own);
+    expect_begin(strstr(own, "connected"), "connected\n");
+}
+
+/* The links still seem to be up. */
+static void test_slots_after_a_silent_cut(void **state)
+{
+    set_reach(CLUSTER_SUSPECT, CLUSTER_SUSPECT);
+    expect_no_own_slots();
+    expect_in("CLIENT SETINFO LIB-NAME redis-py", "+OK");
+    expect_in("CLUSTER SLOTS", ":0\r\n:16383\r\n"); /* it still serves */
+    pass(S);
+    for (unsigned p = 0; p < FAKE_PARTITIONS; p++)
+        node->node->parts[p].leaderless_us = node->mono_us;
+    pass(NODE_LEADERLESS_US);
+    expect_in("CLUSTER SLOTS", "-CLUSTERDOWN this node is cut off");
+}
+
 static void test_slots(void **state)
 {
     set_reach(CLUSTER_DEAD, CLUSTER_DEAD);
-    expect_in("CLUSTER NODES", " 0-16383\n");
+    expect_no_own_slots();
     cut_off();
-    const char *own = strstr(ask_text("CLUSTER NODES"), "myself");
-    assert_non_null(own);
-    expect_begin(strstr(own, "connected"), "connected\n"); /* no slots follow */
+    expect_no_own_slots();
     expect_in("CLUSTER SLOTS", ":7400\r\n");
     expect_in("CLIENT SETINFO LIB-NAME redis-py", "+OK");
     expect_in("CLUSTER SLOTS", "-CLUSTERDOWN this node is cut off");
@@ -222,8 +276,11 @@ int main(void)
         TEST(test_what_closes_nothing),
         TEST(test_longer_election_timeout),
         TEST(test_hung_disk),
+        TEST(test_wait_for_a_stalled_shard),
+        TEST(test_short_stall_refuses_only_status),
         TEST(test_severed_sessions_begin_nothing),
         TEST(test_slots),
+        TEST(test_slots_after_a_silent_cut),
         cmocka_unit_test_setup_teardown(test_two_members, setup_two, teardown_clients),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
