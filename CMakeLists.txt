@@ -294,13 +294,17 @@ if(CMAKE_BUILD_TYPE STREQUAL "RelWithDebInfo")
   list(APPEND TORC_TEST_LINKER -Wl,--strip-debug)
 endif()
 
-add_custom_target(units) # the programs of all unit tests
+add_custom_target(units) # the programs of unit tests, except those with planted bugs
+add_custom_target(quick_programs) # what the quick tier runs
+add_dependencies(quick_programs units suite_programs libraries)
 add_library(torc_test_cases OBJECT test/unit/cases.c)
 target_link_options(torc_test_cases INTERFACE -Wl,--wrap=_cmocka_run_group_tests)
 
 function(torc_test_program target)
   add_executable(${target} ${ARGN})
-  add_dependencies(units ${target})
+  if(NOT target MATCHES "_with_bugs$")
+    add_dependencies(units ${target})
+  endif()
   target_include_directories(${target} PRIVATE ${test_includes})
   target_compile_options(${target} PRIVATE ${TORC_TEST_OPTIONS})
   target_link_options(${target} PRIVATE ${TORC_TEST_LINKER})

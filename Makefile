@@ -9,6 +9,22 @@ SEEDS   ?= 200
 IMAGE   ?= torc
 # WERROR=ON makes warnings errors. A build folder keeps its choice, because a change compiles everything again.
 WERROR  ?= $(or $(shell sed -n 's/^TORC_WERROR:[A-Z]*=//p' $(BUILD)/CMakeCache.txt 2>/dev/null),OFF)
+# The level of -g, which a build folder keeps too. 1 has only lines, and compiles faster. Packages have plain -g.
+DEBUG_LEVEL ?= $(shell sed -n 's/^TORC_DEBUG_LEVEL:[A-Z]*=//p' $(BUILD)/CMakeCache.txt 2>/dev/null || echo 1)
+ifneq ($(filter package,$(MAKECMDGOALS)),)
+DEBUG_LEVEL =
+endif
+
+# A new build folder uses ccache where it is installed. CCACHE_DISABLE=1 turns it off.
+ifneq ($(shell command -v ccache 2>/dev/null),)
+export CMAKE_C_COMPILER_LAUNCHER ?= ccache
+export CMAKE_CXX_COMPILER_LAUNCHER ?= ccache
+# All clones share their objects, except where a debugger or gcov needs this clone's paths.
+ifeq ($(DEBUG_LEVEL)$(filter debug coverage,$(PRESET) $(MAKECMDGOALS)),1)
+export CCACHE_BASEDIR ?= $(CURDIR)
+export CCACHE_NOHASHDIR ?= 1
+endif
+endif
 
 ## Build and run
 .PHONY: build
@@ -22,7 +38,8 @@ ifeq ($(PRESET),arm64)
 	tools/deps arm64
 	tools/sysroot build/arm64-sysroot
 endif
-	@cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) -DTORC_WERROR=$(WERROR) --log-level=WARNING || \
+	@cmake --preset $(PRESET) -B $(BUILD) -DCMAKE_INSTALL_PREFIX=$(PREFIX) -DTORC_WERROR=$(WERROR) \
+	  -DTORC_DEBUG_LEVEL=$(DEBUG_LEVEL) --log-level=WARNING || \
 	  { echo "docs/reference/server.md lists what the build needs. To run Torc in containers instead: make docker-run" >&2; exit 1; }
 
 .PHONY: run
@@ -68,13 +85,14 @@ define prepare_tiers
 	$(if $(and $(filter faults,$(TIERS)),$(call suites_with,^import releases|OLD_TORC)),test/build-releases)
 	$(if $(and $(filter-out quick,$(TIERS)),$(call suites_with,^import current|valkey-)),test/fetch-peers)
 	$(if $(and $(filter faults,$(TIERS)),$(call suites_with,ASAN_BUILD)),@$(MAKE) --no-print-directory build PRESET=asan BUILD=build/asan)
-	@$(MAKE) --no-print-directory all
+	@$(MAKE) --no-print-directory all $(if $(filter-out quick,$(TIERS)),,TARGETS=quick_programs)
 endef
 
 .PHONY: all
+all: TARGETS =
 all: configure
 	tools/deps test
-	cmake --build $(BUILD)
+	cmake --build $(BUILD)$(TARGETS:%= --target %)
 
 .PHONY: test test-core test-faults test-ecosystem test-all
 test: ## unit tests, the simulator, real servers and clusters; no root (SUITES="unit cli" picks some)
@@ -86,6 +104,11 @@ test test-core test-faults test-ecosystem test-all:
 	$(if $(SUITES),,$(if $(filter test,$@),@echo "make test: takes $(test_duration)"))
 	$(prepare_tiers)
 	TORC_BUILD=$(BUILD) test/run $(TIERS:%=--tier %) $(SUITES)
+
+.PHONY: test-changed
+test-changed: configure ## the quick tests of the folders that differ from main (SINCE=HEAD~3 names another commit)
+	tools/deps test
+	TORC_BUILD=$(BUILD) test/changed $(SINCE)
 
 .PHONY: test-arm
 test-arm: build ## an arm64 build under qemu-user: unit tests, released data, a cluster of both architectures (SUITES="released mixed")
