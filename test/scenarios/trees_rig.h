@@ -7,7 +7,7 @@
 
 #include "base/planted.h"
 #include "cluster_rig.h"
-#include "sim/cluster/cluster_trees.h"
+#include "sim/cluster/queue/cluster_trees.h"
 #include "sim/node/cluster_conn.h"
 #include "support/skip.h"
 
