@@ -3,7 +3,7 @@
  * SIM_CLOCK_SKEW_MS, so all guarantees must hold.
  *
  * For faulty clocks see clock_forward and clock_back in sim/world/faults.h, and
- * sim/cluster/lives_workload.c. */
+ * sim/cluster/keys/lives_workload.c. */
 #pragma once
 
 #include "sim/node/cluster_app.h"

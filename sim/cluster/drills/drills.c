@@ -1,4 +1,4 @@
-/* Runs each drill of sim/cluster/drills.h once, in random order, on one cluster. */
+/* Runs each drill of sim/cluster/drills/drills.h once, in random order, on one cluster. */
 #include "sim/cluster/drills/drills.h"
 
 #include "base/mem.h"

@@ -1,4 +1,4 @@
-/* The drills of the workload `drills` (sim/cluster/drill.h). X(name): the function is
+/* The drills of the workload `drills` (sim/cluster/drills/drill.h). X(name): the function is
  * drills_name(), and a failure has that name. Each begins with a healthy cluster and new keys. */
 #pragma once
 

@@ -1,8 +1,8 @@
 /* A cluster of up to seven nodes that are founded alone with rows or three together, come and go,
  * while clients write and everything fails.
  *
- * In most runs clients talk to sessions (sim/cluster/cluster_callers.h): every command goes all the
- * way, and transactions span partitions. In the others groups replicate numbers
+ * In most runs clients talk to sessions (sim/cluster/general/cluster_callers.h): every command goes
+ * all the way, and transactions span partitions. In the others groups replicate numbers
  * (sim/world/kv_machine.h), which takes less and shows more of the driver alone. In a share of the
  * runs with sessions all is in a keyspace with a number of replicas of its own, which changes, and
  * transactions go from there into keyspace 0.
@@ -11,7 +11,7 @@
  * before there was a cluster included; after healing all moves come to their end, everybody knows
  * the newest state, every partition serves, nothing stays locked; others take over from a node
  * whose disk hangs (sim/node/cluster_hang.h); writes that are held up undo no later ones
- * (sim/cluster/cluster_late.h); then the owners of a partition hold the same rows.
+ * (sim/cluster/general/cluster_late.h); then the owners of a partition hold the same rows.
  *
  * The workload `scrub` is the same with replicas' rows compared all the time; `backup` is that with
  * sessions, one of which makes backups. */

@@ -1,4 +1,4 @@
-/* The cluster: see sim/cluster/cluster_workload.c. */
+/* The cluster: see sim/cluster/general/cluster_workload.c. */
 #pragma once
 
 #include "sim/world/workload.h"

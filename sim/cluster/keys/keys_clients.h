@@ -1,5 +1,5 @@
 /* Clients of strong keyspaces that check what one history of single commands can't show. Each key
- * has one writer, so sim/cluster/versions.h can judge each read when it is answered.
+ * has one writer, so sim/cluster/keys/versions.h can judge each read when it is answered.
  *
  *   checker    fails when
  *   `read`     GET shows a version that is replaced, refused or not sent yet. The commands of a

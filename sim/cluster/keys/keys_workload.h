@@ -1,4 +1,4 @@
-/* The clients of sim/cluster/keys_clients.h under faults: `keys` on three nodes, `single` on a
+/* The clients of sim/cluster/keys/keys_clients.h under faults: `keys` on three nodes, `single` on a
  * standalone node with one to four shards and with fsync always or everysec. */
 #pragma once
 

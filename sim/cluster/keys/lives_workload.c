@@ -13,8 +13,8 @@
  * excluded: the machine would lose its clock history, and with one clock wrong and another node
  * down, no node could know the time.
  *
- * Checked: the rules of sim/cluster/cluster_lives.h for each key. After healing all nodes serve
- * again, and others take over from a node whose disk hangs (sim/node/cluster_hang.h). */
+ * Checked: the rules of sim/cluster/keys/cluster_lives.h for each key. After healing all nodes
+ * serve again, and others take over from a node whose disk hangs (sim/node/cluster_hang.h). */
 #include "sim/cluster/keys/lives_workload.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* Keys with a time to live: see sim/cluster/lives_workload.c. */
+/* Keys with a time to live: see sim/cluster/keys/lives_workload.c. */
 #pragma once
 
 #include "sim/world/workload.h"

@@ -9,9 +9,9 @@
  *   4. one survivor is cut off from the nodes to be lost, and lags; then all survivors are
  *   5. the operator orders the rebuild
  *
- * Checked: all that sim/cluster/cluster_callers.h checks. So no acknowledged write is lost, there
- * are no two histories, and no partition has two leases at once. In the end the lost nodes are
- * forgotten, every partition serves, nothing stays locked, and replicas have the same rows.
+ * Checked: all that sim/cluster/general/cluster_callers.h checks. So no acknowledged write is lost,
+ * there are no two histories, and no partition has two leases at once. In the end the lost nodes
+ * are forgotten, every partition serves, nothing stays locked, and replicas have the same rows.
  *
  * Some shapes skip step 2. Acknowledged writes and parts of transactions are lost there, so only
  * the end is checked. One of them loses another node in the middle of the rebuild. */

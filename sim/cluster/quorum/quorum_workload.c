@@ -9,14 +9,14 @@
  *
  * Clocks drift and jump within the allowed skew (sim/node/cluster_clocks.h).
  *
- * Once the cluster has settled, sim/cluster/quorum_missed.h and sim/cluster/quorum_outlive.h
- * arrange rare situations, and sim/cluster/quorum_cut.h checks that a majority of the owners is
- * enough. Finally sim/cluster/cluster_late.h delays writes, and sim/cluster/quorum_turns.h makes
- * clocks wrong in turn.
+ * Once the cluster has settled, sim/cluster/quorum/quorum_missed.h and
+ * sim/cluster/quorum/quorum_outlive.h arrange rare situations, and sim/cluster/quorum/quorum_cut.h
+ * checks that a majority of the owners is enough. Finally sim/cluster/general/cluster_late.h delays
+ * writes, and sim/cluster/quorum/quorum_turns.h makes clocks wrong in turn.
  *
  * Checked:
- * - the quorum keyspace by sim/cluster/cluster_values.h, one with SIBLINGS by
- *   sim/cluster/cluster_carts.h, and a strong one by sim/cluster/cluster_callers.h
+ * - the quorum keyspace by sim/cluster/quorum/cluster_values.h, one with SIBLINGS by
+ *   sim/cluster/quorum/cluster_carts.h, and a strong one by sim/cluster/general/cluster_callers.h
  * - no node's stamps run ahead of the clocks
  * - scrubs, which compare the owners' rows throughout the run, find no difference
  * - after healing all nodes serve again, and all replicas are equal

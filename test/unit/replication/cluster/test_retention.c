@@ -1,5 +1,5 @@
 /* What a node may discard. The horizons of running replicas are left to the simulator's drills
- * (sim/cluster/drills_purge.c). */
+ * (sim/cluster/drills/drills_purge.c). */
 #include "cluster/driver/retention.h"
 
 #include "base/mem.h"
