@@ -194,7 +194,7 @@ cluster-faults: all ## clusters of real processes under faults, for half an hour
 
 ## Measure and ship
 .PHONY: bench
-bench: build ## measure beside Redis, Valkey, Kvrocks and etcd, and write docs/reference/BENCHMARKS.md (ARGS=--short: a trial)
+bench: build ## measure beside Redis, Valkey, Kvrocks and etcd, and write the pages of results (ARGS=--short: a trial)
 	tools/deps bench
 	TORC_BUILD=$(BUILD) bench/run $(ARGS)
 

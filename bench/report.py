@@ -1,5 +1,7 @@
-"""Turns the raw figures of a run into docs/reference/BENCHMARKS.md. The text states methods only, so it holds whatever the figures are."""
+"""Turns the raw figures of a run into two pages: docs/reference/BENCHMARKS.md for users, and bench/RESULTS.md with the measurements that
+guard against regressions. The text states methods only, so it holds whatever the figures are. Its links are relative to the first page."""
 import pathlib
+import posixpath
 import re
 import statistics
 import textwrap
@@ -13,7 +15,9 @@ from ratios import by_cpu_ratio, cpu_ratio, cpu_us, fastest_peer, median, median
 MIB = 1 << 20
 README_BEGIN, README_END = "<!-- bench/run writes from here -->", "<!-- to here -->"
 CHART = "![Torc's throughput relative to its peers]"
-BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose figures come from other commands
+BY_HAND = pathlib.Path(__file__).with_name("by_hand.md.in")  # sections whose figures come from other commands: the first is for the manual
+WRITTEN = "<!-- Written by bench/run. The text is in bench/report.py and bench/by_hand.md.in. -->"
+ROUNDS = "Rounds of the manual's sections"
 UNMEASURED = "This run did not measure it."
 INCOMPLETE = "These rows failed or ran out of time"
 QUOTED = ("These rows have the versions and method of the sections that they link to. Against etcd, the peer with Torc's guarantees,\n"
@@ -411,7 +415,7 @@ def move_cluster(part: Result) -> Blocks:
             ("importer's peak memory", "{0:.0f} MiB"), ("**the writers' pause**", "**{pause_s:.2f} s**"),
             ("`--verify`", "{equal_keys:,} equal keys in {verify_s:.0f} s")]
     return [text(f"""A {part['source']} Cluster of three masters takes {part['writes_per_s']:,.0f} writes of random keys a second, while
-                 `torc import` [follows its keys](import.md#follow-keys) into three nodes with default settings on the same machine.
+                 `torc import` [follows its keys](migration.md#follow-keys) into three nodes with default settings on the same machine.
                  60% of the keys are strings of 100 bytes, 39% are hashes, lists, sets and sorted sets of five elements, and 1% are streams
                  with a group. The writers' pause lasts until it says `ready`, and excludes their own start."""),
             table(["Measurement", "Result"], ([title, form.format(part["peak_bytes"] / MIB, **part)] for title, form in rows))]
@@ -547,14 +551,16 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "large": ("One large key", large_key), "queues": ("Job queues", queues),
     "cluster-queues": ("Job queues on three nodes", cluster_queues), "similar-jobs": ("Similar jobs in a script", similar_jobs),
     "one-redis": ("Three nodes as one Redis", one_redis),
-    "spreading": ("Spreading a home", spreading), "move": ("A move from Redis", move),
-    "move-cluster": ("A move from a cluster", move_cluster), "siblings": ("Siblings", siblings),
+    "spreading": ("Spreading a home", spreading), "move": ("A migration from Redis", move),
+    "move-cluster": ("A migration from a cluster", move_cluster), "siblings": ("Siblings", siblings),
     "feed": ("The change feed", feed), "long": ("Long commands", long_commands), "edits": ("Edits of a long string", edits),
     "cache": ("A keyspace that evicts", cache), "cache-large": ("A cache of ten times the memory", cache_large),
     "cache-shards": ("Eviction on uneven shards", cache_shards),
     "cache-disk": ("The disk space of a cache", cache_disk),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
+IN_MANUAL = ("headline", "cluster", "layouts", "failover", "operations", "queues", "cluster-queues", "spreading", "move", "move-cluster",
+             "cache", "cache-large", "cache-disk")
 SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"
 ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run, and have no peer
 
@@ -588,6 +594,10 @@ def cell(section: str, row: str, column: str) -> str:
                  for head, value in zip(lines[0], line) if re.fullmatch(column, head)), "")
 
 
+def link(title: str, heading: str) -> str:
+    return f"[{title}](#{re.sub('[^a-z0-9 ]', '', heading.lower()).replace(' ', '-')})"
+
+
 def with_quotes(sections: dict[str, str]) -> str:
     """Returns the headline with a table of other sections' rows. It reads their text, since they may be from earlier runs."""
     def quote(title: str, name: str, row: str, ours: str, peer: str) -> list[str]:
@@ -595,9 +605,6 @@ def with_quotes(sections: dict[str, str]) -> str:
 
     def kill(row: str) -> str:
         return cell(sections["failover"], row, "Median s")
-
-    def anchor(name: str) -> str:
-        return SECTIONS[name][0].lower().replace(" ", "-").replace("'", "")
 
     quotes = [quote(SYNCED_WRITES, "cluster", "write, 200 clients", "strong", "etcd"),
               quote("Linearizable reads/s of 200 Redis clients, against etcd with its Go client", "cluster", "read, 200 clients", "strong", "etcd"),
@@ -607,25 +614,31 @@ def with_quotes(sections: dict[str, str]) -> str:
               ["Failover: seconds until writes succeed, against etcd", "failover", kill("strong, .* clients.*"), kill("etcd.*"), ""],
               ["Failover with `redis-mode standalone`: seconds, against etcd", "failover", kill("`redis-mode.*"), kill("etcd.*"), ""],
               ["Failover: seconds for a pipeline to all partitions", "failover", kill("strong, one pipeline.*"), "", ""]]
-    rows = [[f"[{title}](#{anchor(name)})", *cells] for title, name, *cells in quotes if cells[0]]
+    rows = [[link(title, SECTIONS[name][0]), *cells] for title, name, *cells in quotes if cells[0]]
     first, *others = re.sub(rf"\n\n{re.escape(QUOTED)}\n(\n\|.*)+", "", sections["headline"]).split("\n\n")
     return "\n\n".join([first, *([QUOTED, table(["Three nodes", "Torc", "Peer", "Torc÷peer (range)"], rows)] if rows else []), *others])
 
 
-def introduction(trial: bool) -> Blocks:
-    return ["# Benchmarks",
-            "<!-- Written by bench/run. The text is in bench/report.py and bench/by_hand.md.in. -->",
-            *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if trial else []),
-            text("""Each section is one run, so compare figures only within a section. For rates a ratio above 1 is better, and for
-                 times one below 1. [Method](#method) explains the columns. To measure your own deployment, use
-                 [`torc bench`](torc.md#measure-a-server). Unless a section says otherwise:""")]
+def introduction() -> str:
+    return text("""Each section is one run, so compare figures only within a section. For rates a ratio above 1 is better, and for
+                times one below 1. [Method](#method) explains the columns. To measure your own deployment, use
+                [`torc bench`](torc.md#measure-a-server). In the source tree, `bench/RESULTS.md` has further measurements, each
+                section's rounds, and the commands that repeat them.""")
+
+
+def results_introduction() -> str:
+    return text("""These measurements guard against regressions. The manual's [benchmarks](BENCHMARKS.md) have the main results, and
+                the [method](#method). Each section is one run with its own load, so compare figures only within a section. For
+                example, `HSET` goes to a hash of 100,000 fields without a pipeline in "Collections", to one that grows from nothing in
+                "Pipelined writes of collections", and to one of 10,000,000 fields in "One large key".""")
 
 
 def method() -> Blocks:
     return ["## Method",
             text("""Servers take turns in rounds, in rotating order. Each round gives one ratio of two servers; a table shows the median
-                 of these ratios, and their range. Unless a section says otherwise, a rate is the median of that server's rounds, so
-                 dividing two rates need not give the ratio. If the range includes 1, the run shows no
+                 of these ratios, and their range. In a row with one ratio, the rates are those of the round with the median ratio.
+                 Otherwise a rate is the median of that server's rounds, so dividing two rates need not give the ratio.
+                 If the range includes 1, the run shows no
                  clear difference. The column "peer" is the better of Redis and Valkey in that row."""),
             text(""""CPU µs" is the CPU time a request of all nodes and threads, in the order of the columns. Times and their ratios use
                  the mean, so that a flush in one round counts. Tables headed "CPU µs a request" use `redis-benchmark` unless stated.
@@ -637,45 +650,78 @@ def method() -> Blocks:
                  nodes of a cluster compete for the cores and the disk."""),
             text("""Unless a section says otherwise, single servers log every write and sync the log once a second. Redis and Valkey
                  run with `--appendonly yes --save ""`, without extra I/O threads and, in their favor, without automatic AOF
-                 rewrites."""),
-            "## Repeat a measurement",
+                 rewrites.""")]
+
+
+def repetition() -> Blocks:
+    return ["## Repeat a measurement",
             text("""The peers are the newest `redis-server`, `valkey-server` and `kvrocks` on `PATH`, and the first `etcd`. A run that
-                 writes this page requires Redis 8 and Valkey 9.1 or later, and for their sections Kvrocks and etcd. `make bench` installs
+                 writes these pages requires Redis 8 and Valkey 9.1 or later, and for their sections Kvrocks and etcd. `make bench` installs
                  Debian's etcd and its Go client, and conda-forge has the others:"""),
             """    for peer in redis-server valkey-server kvrocks; do
         micromamba create -y -p ~/peers/$peer -c conda-forge $peer
         PATH=$PATH:~/peers/$peer/bin
     done
-    make bench                                                # the whole page
+    make bench                                                # both pages
     make bench ARGS=--resume                                  # the parts that an interrupted run has not finished
     make bench ARGS="--only headline --update --within 720"   # the headline, in twelve minutes""",
-            text(f"""`--only PART` measures one section, and `--short` takes two short rounds of the main ones. Both leave this page
-                 alone, unless `--update` is given. `--round SECONDS` changes the length of most rounds. The parts, in the order of the sections:
-                 {', '.join(f'`{name}`' for name in SECTIONS)}. The last three run only when they are named: they put 20 GiB
+            text(f"""`--only PART` measures one section, and `--short` takes two short rounds of the main ones. Both leave the pages
+                 alone, unless `--update` is given. `--round SECONDS` changes the length of most rounds. The parts of
+                 the manual, in the order of its sections: {', '.join(f'`{name}`' for name in SECTIONS if name in IN_MANUAL)}. Those of this
+                 page: {', '.join(f'`{name}`' for name in SECTIONS if name not in IN_MANUAL)}.
+                 The last three run only when they are named: they put 20 GiB
                  into 2 GiB of memory, and 100,000,000 elements into 1 GiB.""")]
 
 
-def page(results: Result, earlier: str = "") -> str:
-    """Sections that were not measured are copied from the earlier page, whose machine, peers and commit then stay the page's."""
+def from_bench(words: str) -> str:
+    """Rewrites links for bench/RESULTS.md. Its charts are beside it."""
+    def target(found: re.Match[str]) -> str:
+        return posixpath.normpath("../docs/reference/" + ("BENCHMARKS.md" if found[0].startswith("#") else "") + found[0])
+
+    return re.sub(r"(?<=\]\()(?!images/)[^)]+", target, words)
+
+
+def sections_of(page: str) -> dict[str, str]:
+    return dict(section.strip().split("\n\n", 1) for section in page.split("\n## ")[1:])
+
+
+def assemble(top: Blocks, setting: Blocks, sections: Blocks) -> str:
+    headings = re.findall(r"^## (.*)", "\n".join(sections), re.MULTILINE)
+    contents = text("Contents: " + "; ".join(link(heading, heading) for heading in headings) + ".")
+    return "\n\n".join([*top, contents, *setting, *sections]) + "\n"
+
+
+def pages(results: Result, earlier_manual: str = "", earlier_results: str = "") -> tuple[str, str]:
+    """Returns BENCHMARKS.md and RESULTS.md. Sections that were not measured are copied from the earlier pages, whose machine, peers and
+    commit then stay those of both."""
     machine = results["machine"]
-    top, *earlier_sections = earlier.split("\n## ")
-    kept = dict(section.strip().split("\n\n", 1) for section in earlier_sections)
-    usual = re.findall(r"^- (.*)", top, re.MULTILINE) or setup(machine)
+    kept = sections_of(earlier_manual) | sections_of(earlier_results)
+    rounds = dict(re.findall(r"^- \*\*(.*)\.\*\* (.*)", kept.get(ROUNDS, ""), re.MULTILINE))
+    usual = re.findall(r"^- (.*)", earlier_manual.split("\n## ")[0], re.MULTILINE) or setup(machine)
     origin = [line for line in setup(machine) if not any(facts(line) <= facts(stated) for stated in usual)]
     sections = {}
     for name, (heading, section) in SECTIONS.items():
         if part := results["parts"].get(name):
+            body = section(part)
+            if name in IN_MANUAL and body[-1].startswith(("Load:", "Rounds:")):
+                rounds[heading] = " ".join(body.pop().split())
             own = [line for line in origin if name not in ON_REQUEST or not line.startswith("Peers:")]
-            sections[name] = "\n\n".join(with_origin(section(part), own))
+            words = "\n\n".join(with_origin(body, own))
+            sections[name] = words if name in IN_MANUAL else from_bench(words)
         elif heading in kept or name not in ON_REQUEST:
             sections[name] = kept.get(heading, UNMEASURED)
     sections["headline"] = with_quotes(sections)
-    blocks = [*introduction(results["quick"]), "\n".join(f"- {line}" for line in usual)]
+    notice = [WRITTEN, *(["**This is a trial with `--quick` or `--scale`. Its figures mean nothing.**"] if results["quick"] else [])]
+    setting = ["Unless a section says otherwise:", "\n".join(f"- {line}" for line in usual)]
     if absent := [name for name in ("Valkey", "Kvrocks", "etcd") if name not in "".join(usual + origin)]:
-        blocks.append(text(" ".join(f"{name} was not installed for the latest run." for name in absent)))
-    blocks += [f"## {SECTIONS[name][0]}\n\n{body}" for name, body in sections.items()]
-    blocks.append(BY_HAND.read_text(encoding="utf-8").strip())
-    return "\n\n".join(blocks + method()) + "\n"
+        setting.append(text(" ".join(f"{name} was not installed for the latest run." for name in absent)))
+    manual, others = ([f"## {SECTIONS[name][0]}\n\n{body}" for name, body in sections.items() if (name in IN_MANUAL) == wanted]
+                      for wanted in (True, False))
+    first, *further = re.split(r"\n\n(?=## )", BY_HAND.read_text(encoding="utf-8").strip())
+    if lines := [f"- **{heading}.** {rounds[heading]}" for heading, _ in SECTIONS.values() if heading in rounds]:
+        further.append(f"## {ROUNDS}\n\n" + "\n".join(lines))
+    return (assemble(["# Benchmarks", *notice, introduction()], setting, [*manual, first, *method()]),
+            assemble(["# Further measurements", *notice, from_bench(results_introduction())], setting, [*others, *further, *repetition()]))
 
 
 def readme(benchmarks: str, earlier: str) -> str:
