@@ -91,7 +91,7 @@ def headline(part: Result) -> Blocks:
             f"{CHART}(images/speed.svg)",
             text(f"A pipeline has 16 requests. {rounds_line(part)} A warm-up comes first. {MEDIAN_ROUND}"),
             text(f"""**One node** has {part['keys']:,} values of 100 bytes, and the **large sorted set** as many members. Torc has one
-                 shard."""),
+                 shard thread."""),
             text(f"""**Beyond memory**, {part['cold_bytes'] / MIB:,.0f} MiB of values are in Torc with `{part['flags']}`, and in Kvrocks
                  with `{part['kvrocks_flags']}`. Before each round, compactions end and the files are read into
                  the operating system's page cache. So these rows measure the
@@ -559,8 +559,7 @@ SECTIONS: dict[str, tuple[str, typing.Callable[[Result], Blocks]]] = {
     "cache-disk": ("The disk space of a cache", cache_disk),
     "etcd": ("etcd's API", etcd_api), "huge-etcd": ("An etcd store larger than memory", huge_etcd),
     "huge-list": ("A list larger than memory", huge_key), "huge-hash": ("A hash larger than memory", huge_key)}
-IN_MANUAL = ("headline", "cluster", "layouts", "failover", "operations", "queues", "cluster-queues", "spreading", "move", "move-cluster",
-             "cache", "cache-large", "cache-disk")
+IN_MANUAL = ("headline", "cluster", "layouts", "failover", "queues", "cluster-queues", "move", "move-cluster", "cache", "cache-large", "cache-disk")
 SHORT = "headline", "shards", "values", "disk-writes", "export", "replication", "idle"
 ON_REQUEST = "huge-etcd", "huge-list", "huge-hash"  # they take too long for every run, and have no peer
 
@@ -622,7 +621,7 @@ def with_quotes(sections: dict[str, str]) -> str:
 def introduction() -> str:
     return text("""Each section is one run, so compare figures only within a section. For rates a ratio above 1 is better, and for
                 times one below 1. [Method](#method) explains the columns. To measure your own deployment, use
-                [`torc bench`](torc.md#measure-a-server). In the source tree, `bench/RESULTS.md` has further measurements, each
+                [`torc bench`](../operations/measure.md). In the source tree, `bench/RESULTS.md` has further measurements, each
                 section's rounds, and the commands that repeat them.""")
 
 

@@ -45,7 +45,7 @@ static const struct {
     {"Sets", GROUP_SET, true},
     {"Sorted sets", GROUP_ZSET, true},
     {"Streams", GROUP_STREAM, true},
-    {"Positions", GROUP_GEO, true},
+    {"Geospatial", GROUP_GEO, true},
     {"HyperLogLogs", GROUP_HYPERLOGLOG, true},
     {"Transactions", GROUP_TRANSACTIONS, true},
     {"Publish and subscribe", GROUP_PUBSUB, true},
@@ -338,7 +338,7 @@ static void append_feature(struct buffer *out, unsigned number, const char *allo
 
 static void print_features(struct buffer *out)
 {
-    append_title(out, "Features", "src/common/wire/features.def");
+    append_title(out, "Features and releases", "src/common/wire/features.def");
     buffer_append_str(
         out,
         "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
@@ -349,7 +349,7 @@ static void print_features(struct buffer *out)
         "```console\n$ torc KEYSPACE CREATE thumbnails MAXSIZE 1gb\nOK\n"
         "$ torc status --json\n{...\"features\":[...,46...],\"partitions\":...}\n```\n\n"
         "`Since` is the first release that knows the feature. "
-        "[Releases](releases.md#while-older-builds-run) says what else differs while a cluster has "
+        "[A later section](#while-older-builds-run) says what else differs while a cluster has "
         "older members.\n\n"
         "## Features that prevent a rollback\n\n"
         "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
@@ -357,7 +357,7 @@ static void print_features(struct buffer *out)
         "**A feature cannot be switched off**, and a build that does not know it can no longer be "
         "a member.\n"
         "From feature 25 on, such a build also [refuses the data "
-        "directory](releases.md#rollbacks-by-release).\n\n"
+        "directory](#rollbacks-by-release).\n\n"
         "| Number | Since | Allows | Switched on by |\n|---|---|---|---|\n");
 #define SWITCHED(number, NAME, allows, by) append_feature(out, number, allows, by);
 #define ANNOUNCED(...)

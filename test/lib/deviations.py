@@ -19,24 +19,23 @@ DOC = os.path.join(names.ROOT, "docs", "reference", "deviations.md")
 HEAD = """# Differences from Redis
 
 Torc's [commands](commands.md) reply as in Redis 7.0, or [as in 7.4](redis-versions.md), byte for byte, except as listed here.
-That includes error messages:
+That includes error messages. For example, a cluster takes keys of different slots in one command, and `WAIT` does not wait:
 
 ```console
-$ torc SET colour blue
+$ torc MSET colour blue size large
 OK
-$ torc INCR colour
-(error) ERR value is not an integer or out of range
+$ torc WAIT 2 0
+(integer) 1
 ```
 
 These differences are the most likely to break a program:
 
 - **Missing features.** Modules, Redis' replication (`REPLICAOF`, `SYNC`, `MIGRATE`) and its debugging (`SCRIPT DEBUG`, `PFDEBUG`) get an error.
-- **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB,
-  a value 64 MiB, and the writes of a request in a cluster up to 64 MiB (60 MiB for a script or transaction).
+- **[Limits](limits.md).** By default a script or a command on a collection is aborted without effect after 5 s. A key may have 64 KiB, and
+  a value 64 MiB. The writes, replies and keys of a request are limited too, as are [its arguments](protocol.md#requests).
 - **Commands on all keys.** `KEYS` and `SCAN` are refused inside `MULTI`. In a cluster's scripts without `PARTITIONS 1` they need [a fixed prefix](scripts.md#listing-keys). No script may call `DBSIZE` or `FLUSHDB`.
-- **Atomicity and order.** In a cluster `MGET` and `DEL` are atomic only within each partition, unless the keyspace is
-  [`ATOMIC`](keyspaces.md#atomic-mget-exists-and-del). Pipelined commands on different keys
-  [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
+- **Atomicity and order.** In a cluster `MGET` and `DEL` are [not atomic across partitions](guarantees.md#other-commands-over-many-keys). Pipelined
+  commands on different keys [may be reordered](guarantees.md#atomicity-and-order). Use `MULTI` where that matters.
 - **Failover.** A write can get [`-UNCERTAIN`](guarantees.md#what-an-error-means): it may or may not have been applied.
 - **Eviction and expiry.** With persistence only a keyspace's [size limit](../develop/cache.md) evicts keys, and a key that is only on disk sends no `expired` event.
 
@@ -44,30 +43,30 @@ Some output varies by nature and may also differ: the order of `KEYS`, `SCAN`, s
 `CLIENT LIST` that no tool reads, `DUMP` payloads, sizes in `MEMORY`, process ids, times, and error messages that name
 the product.
 
-The differences from etcd are in [etcd's API](etcd.md#limits). Above all, one delete or transaction can't cover any number of keys.
-
-## Replies
-
-| Command | Redis | Torc | Reason |
-|---|---|---|---|
+[etcd's API](etcd.md#limits) has the differences from etcd.
 """
 
-
-UNSEEN_HEAD = """
-## Limits, scripts, clusters and other behaviour
-
-| Command | Redis | Torc | Reason |
-|---|---|---|---|
-"""
+# The page's sections, by the `topic` of their entries: the heading, and the differences that other pages describe.
+TOPICS = {
+    "clusters": ("Clusters", """A node leads some partitions and is a replica of others, so `CLUSTER SLOTS` shows it as a master and as a replica.
+Each node answers `DBSIZE`, `KEYS`, `SCAN`, `RANDOMKEY` and `FLUSHALL` for the whole cluster: see [cluster clients](protocol.md#clients-of-redis-cluster)."""),
+    "keys": ("Keys", ""),
+    "transactions": ("Transactions", "In a cluster, `WATCH` [can miss a key that was created and deleted again](guarantees.md#transactions)."),
+    "collections": ("Collections and blocking commands", ""),
+    "streams": ("Streams", ""),
+    "scripts": ("Scripts and functions", """A long script is [aborted](scripts.md#errors-and-limits), so nobody gets `-BUSY`. See also [what a script can call](scripts.md#what-a-script-can-call),
+[listing keys](scripts.md#listing-keys), and the size and variables of [function libraries](scripts.md#functions)."""),
+    "messages": ("Pub/sub and notifications",
+                 "Names and queues have [limits](changes.md#limits-of-pubsub), and `expired` [may be missing](changes.md#keyspace-notifications)."),
+    "server": ("Administration and statistics",
+               "[`MONITOR`](status.md#watch-commands) and [`WAITAOF`](redis-versions.md#waitaof) differ too."),
+    "versions": ("Newer versions of Redis", ""),
+}
 
 
 class Deviation:
     def __init__(self, entry):
         self.name = entry["name"]
-        self.command = entry["command"]
-        self.redis = entry["redis"]
-        self.torc = entry["torc"]
-        self.reason = entry["reason"]
         self.match_command = re.compile(entry["match_command"].encode("latin-1"), re.I | re.S)
         self.match_redis = re.compile(entry["match_redis"].encode("latin-1"), re.S)
         self.match_torc = re.compile(entry["match_torc"].encode("latin-1"), re.S)
@@ -102,8 +101,8 @@ class Table:
                 text = file.read().decode()
         document = tomllib.loads(text)
         self.entries = [Deviation(entry) for entry in document.get("deviation", [])]
-        # What a comparison of replies does not meet: told, but with no pattern to allow anything.
-        self.unseen = document.get("unseen", [])
+        # "unseen" is what a comparison of replies does not meet: told, but with no pattern to allow anything.
+        self.told = document.get("deviation", []) + document.get("unseen", [])
 
     def allow(self, args, redis, torc):
         """The first entry that allows this difference, or None."""
@@ -127,11 +126,11 @@ class Table:
         def cell(text):
             return " ".join(text.split()).replace("|", "\\|")
 
-        def row(*texts):
-            return "| %s | %s | %s | %s |\n" % tuple(map(cell, texts))
+        def first_name(entry):
+            return re.findall(r"`(?!redis-version)([A-Za-z][^`]*)`|$", entry["command"])[0].lower()
 
-        text = HEAD + "".join(row(e.command, e.redis, e.torc, e.reason) for e in self.entries)
-        if self.unseen:
-            text += UNSEEN_HEAD + "".join(
-                row(e["command"], e["redis"], e["torc"], e["reason"]) for e in self.unseen)
-        return text
+        rows = {topic: "" for topic in TOPICS}
+        for entry in sorted(self.told, key=first_name):
+            rows[entry["topic"]] += "| %s | %s | %s | %s |\n" % tuple(cell(entry[name]) for name in ("command", "redis", "torc", "reason"))
+        return HEAD + "".join("\n## %s\n\n%s| Command | Redis | Torc | Reason |\n|---|---|---|---|\n%s" % (heading, links and links + "\n\n", rows[topic])
+                              for topic, (heading, links) in TOPICS.items())

@@ -110,7 +110,9 @@ static bool has_fenced_entry(const struct groups *gs, const struct raft_message 
 }
 
 /* A build that would skip entries gets none, and no votes. It still gets the cluster's state, which
- * tells it to exit. */
+ * tells it to exit. A data directory's mark does not always tell which features are on. So a
+ * member with a marked directory sends nothing to a peer of 0.3.0 or earlier, until the cluster log
+ * has recorded that peer's rollback. */
 static bool is_withheld(const struct groups *gs, uint64_t node, const struct raft_message *message)
 {
     if (likely(!node_fenced(gs->shard->node)) || message->code >= MESSAGE_NODE_FIRST ||
