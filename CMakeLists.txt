@@ -2,7 +2,7 @@
 # the table in tools/check-includes allows. Sources, tests, fuzz targets and benches are found by name, so
 # adding a file needs no edit here.
 cmake_minimum_required(VERSION 3.21)
-project(torc VERSION 0.6.0 LANGUAGES C CXX)
+project(torc VERSION 0.7.0 LANGUAGES C CXX)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_EXTENSIONS ON)

@@ -321,9 +321,13 @@ static const char *first_release(unsigned feature)
     static const struct {
         unsigned last_feature;
         const char *name;
-    } releases[] = {{10, "0.1.0 (691fb35)"}, {21, "0.1.0 (3ba37514)"},
-                    {31, "0.2.0"},           {43, "0.4.0"},
-                    {46, "0.5.0"},           {49, "0.6.0"}};
+    } releases[] = {{10, "0.1.0 (691fb35)"},
+                    {21, "0.1.0 (3ba37514)"},
+                    {31, "0.2.0"},
+                    {43, "0.4.0"},
+                    {46, "0.5.0"},
+                    {49, "0.6.0"},
+                    {50, "0.7.0"}};
     for (size_t i = 0; i < ARRAY_SIZE(releases); i++)
         if (feature <= releases[i].last_feature)
             return releases[i].name;

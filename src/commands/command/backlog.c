@@ -105,13 +105,13 @@ void backlog_refused(const struct session *s)
                          : is_at_own_limit(s)  ? "query-buffer-bytes"
                                                : "maxmemory";
     metrics_add(&s->front->node->metrics[s->shard->id].query_limit_disconnections, 1);
-    log_event(LOG_NOTICE, "client_closed",
-              "reason=%s id=%" PRIu64 " address=%s bytes=%" PRIu64 " text=%s%s", reason, s->id,
-              s->peer, s->backlog.bytes, "the client sends a long pipeline and reads few or no replies",
-              session_needs_auth(s) ? ""
-              : is_at_own_limit(s)
-                  ? ": send shorter ones, or raise query-buffer-bytes"
-                  : ": send shorter ones, or raise maxmemory and the memory limit");
+    log_event(
+        LOG_NOTICE, "client_closed",
+        "reason=%s id=%" PRIu64 " address=%s bytes=%" PRIu64 " text=%s%s", reason, s->id, s->peer,
+        s->backlog.bytes, "the client sends a long pipeline and reads few or no replies",
+        session_needs_auth(s) ? ""
+        : is_at_own_limit(s)  ? ": send shorter ones, or raise query-buffer-bytes"
+                              : ": send shorter ones, or raise maxmemory and the memory limit");
 }
 
 /* --- bytes --- */

@@ -17,9 +17,9 @@
 
 static const char *password; /* NULL: none is needed */
 static bool several_users;
-static int given_back;       /* the descriptor that was handed back; -1: none */
-static uint8_t protocol;     /* that connection's RESP version */
-static char input[200];      /* that connection's unprocessed input */
+static int given_back;   /* the descriptor that was handed back; -1: none */
+static uint8_t protocol; /* that connection's RESP version */
+static char input[200];  /* that connection's unprocessed input */
 
 static bool needs_password(void *ctx)
 {
