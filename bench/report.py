@@ -319,7 +319,9 @@ def beyond_memory(part: Result) -> Blocks:
     return [text(f"""Torc has `{part['flags']}`, a target for the whole process. Kvrocks has as much for its cache and write buffers:
                  `{part['kvrocks_flags']}`. One pipelining client adds {part['elements']:,} elements to one key, one a command and in
                  random order. The hash's values have {part['value_bytes']} bytes. Each fill is measured once, until the server is idle
-                 again; bytes are `write_bytes` of `/proc/PID/io`."""),
+                 again; bytes are `write_bytes` of `/proc/PID/io`.
+                 A key lives in one shard, and uses only that shard's part of the memory. So Torc flushes and compacts it more often than with
+                 one shard. Its bytes include the log, and the zeros that fill new log segments."""),
             table(["Filling a", "Figure", "Torc", "Kvrocks", "Torc÷Kvrocks"], rows, labels=2),
             text(f"""Strings are read uniformly at depth 16, after a warm-up.
                  The files are dropped from the page cache before each round. The
