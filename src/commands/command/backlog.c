@@ -150,10 +150,9 @@ uint64_t backlog_bytes(const struct session *s)
 
 /* The piece leaves the backlog before the session hears of it, as it would leave a socket
  * (failed_write.h). */
-bool backlog_feed(struct session *s)
+/* Not inlined, so that a session without a backlog pays for no stack frame. */
+__attribute__((noinline)) static bool feed(struct session *s)
 {
-    if (likely(s->backlog.memory_bytes == 0 && !s->backlog.ended))
-        return false;
     if (s->backlog.bytes == 0) {
         backlog_free(s);
         if (s->backlog.ended)
@@ -172,4 +171,9 @@ bool backlog_feed(struct session *s)
         chunk_free(s, first);
     session_received(s, len);
     return true;
+}
+
+bool backlog_feed(struct session *s)
+{
+    return unlikely(s->backlog.memory_bytes != 0 || s->backlog.ended) && feed(s);
 }
