@@ -50,9 +50,12 @@ struct home_clients {
     struct buffer readings;
     uint32_t made;
     struct {
-        uint32_t due, found; /* the epochs whose script must find it, and did; 0: unknown */
+        uint32_t due, found; /* the next epoch, and that whose script found it; 0: unknown */
+        uint32_t sweeps;     /* the scripts that were sent before it was acknowledged */
     } keys[NUMBERS];
-    bool swept[NUMBERS]; /* by epoch: the script's reply has arrived */
+    uint32_t sweeps;         /* scripts sent, which are numbered from 1 */
+    uint32_t swept[NUMBERS]; /* by epoch: the script's number; 0 without a reply */
+    uint32_t home_epoch;     /* the last epoch whose reply arrived before a spread */
     bool wrote_healed, swept_healed;
 };
 
@@ -204,8 +207,10 @@ static void judge_reading(const struct home_clients *h, const struct reading *r)
 static void on_made(struct queue_client *a, uint32_t key, enum queue_outcome outcome,
                     const struct resp_reply *r)
 {
+    struct home_clients *h = clients_of(a);
+    h->keys[key].sweeps = h->sweeps;
     if (outcome == QUEUE_DONE && r->count > 0)
-        clients_of(a)->keys[key].due = queue_number(&r->items[0]) + 1;
+        h->keys[key].due = queue_number(&r->items[0]) + 1;
 }
 
 /* COPY to another database makes it a transaction with locks. */
@@ -222,7 +227,7 @@ static void ask_maker(struct queue_client *a)
     queue_send(a, on_made, h->made, "EXEC");
 }
 
-static void on_swept(struct queue_client *a, uint32_t arg, enum queue_outcome outcome,
+static void on_swept(struct queue_client *a, uint32_t number, enum queue_outcome outcome,
                      const struct resp_reply *r)
 {
     struct home_clients *h = clients_of(a);
@@ -235,7 +240,9 @@ static void on_swept(struct queue_client *a, uint32_t arg, enum queue_outcome ou
         return;
     }
     CHECK(r->count == 2 && r->items[0].integer < NUMBERS);
-    h->swept[r->items[0].integer] = true;
+    h->swept[r->items[0].integer] = number;
+    if (!has_spread(a))
+        h->home_epoch = (uint32_t)r->items[0].integer;
     for (size_t i = 0; i < r->items[1].count; i++) {
         uint32_t key = queue_number(&r->items[1].items[i]);
         if (key > h->made || h->keys[key].found != 0)
@@ -252,16 +259,23 @@ static void ask_sweeper(struct queue_client *a)
         "redis.call('KEYS', 't:*')", "redis.call('SCAN', 0, 'MATCH', '[t]:*', 'COUNT', 100000)[2]"};
     const char *list = lists[queue_draw(a->scene, ARRAY_SIZE(lists))];
     if (a->scene->phase < QUEUE_CALM)
-        queue_send(a, on_swept, 0, SWEEP, list, queue_draw(a->scene, 2) == 0 ? "0" : "1 epoch");
+        queue_send(a, on_swept, ++clients_of(a)->sweeps, SWEEP, list,
+                   queue_draw(a->scene, 2) == 0 ? "0" : "1 epoch");
 }
 
+/* On spread keys, scripts that overlap the key's creation are passed over. */
 static void judge_key(const struct home_clients *h, uint32_t key)
 {
     uint32_t due = h->keys[key].due, found = h->keys[key].found;
     CHECK(due < NUMBERS);
-    if (due != 0 && found != due && (found != 0 || h->swept[due]))
+    if (due == 0)
+        return;
+    while (due < NUMBERS - 1 && due > h->home_epoch && has_spread(&h->sweeper.client) &&
+           (found != 0 ? due < found : h->swept[due] != 0) && h->swept[due] <= h->keys[key].sweeps)
+        due++;
+    if (found != due && (found != 0 || h->swept[due] != 0))
         world_fail(h->scene->sim->world, "phantom",
-                   "t:%u was created just before epoch %u, whose script did not find it", key, due);
+                   "t:%u was created before epoch %u, whose script did not find it", key, due);
 }
 
 /* --- the run --- */

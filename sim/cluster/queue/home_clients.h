@@ -9,7 +9,8 @@
  * create such a key and read the epoch in one step. So exactly the next epoch's script finds it.
  *
  * Where the home spreads, scripts declare their keys. After the switch a writer's own reads are
- * judged as before, but another client's are not, and scripts can't list keys. */
+ * judged as before, but another client's are not. A script then needs a fixed prefix to list keys,
+ * and may miss those that are acknowledged after it was sent. */
 #pragma once
 
 #include "sim/cluster/queue/queue_client.h"

@@ -12,6 +12,7 @@
 
 #include "base/codec.h"
 #include "base/mem.h"
+#include "base/planted.h"
 #include "call/key_lists.h"
 #include "command/front_state.h"
 #include "ring/slot.h"
@@ -93,7 +94,8 @@ static bool page_take(const struct txn_lists *x, struct walk *w, struct slice pa
     for (uint32_t n = 0; n < rows; n++) {
         if (!take_sized(&page, &name) || !take_sized(&page, &type))
             return false;
-        walk_take(x, w, name, type.len > 0 ? type.data[0] : 0);
+        if (!PLANTED(spread_list_skips_partitions) || w->place % 2 == 0)
+            walk_take(x, w, name, type.len > 0 ? type.data[0] : 0);
     }
     if (more != MACHINE_MORE || w->list == x->list_count) {
         w->list = x->list_count;
