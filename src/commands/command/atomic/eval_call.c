@@ -168,7 +168,10 @@ static bool keys_make(struct eval_run *run, struct call *sub, bool *ret_fit, con
     command_foreach_key (each, sub->command, sub->argv, sub->argc) {
         int i = each.at;
         struct call_key k = {.arg = i};
-        fit &= sub->argv[i].len <= longest;
+        if (sub->argv[i].len > longest) {
+            fit = false;
+            break;
+        }
         *ret_why = rows->below->key(rows, run->db, sub->argv[i], &k.key);
         if (*ret_why != NULL)
             return false;
