@@ -136,6 +136,30 @@ static void test_in_scripts(void **state)
     end_all();
 }
 
+/* A script runs at its key's leader, which may never have had a client. */
+static void test_leader_without_clients(void **state)
+{
+    rig_start(&rig, 36, NODES, NODES);
+    rig_leaders(&rig);
+    struct client *subscriber = client_connect(&rig, 1), *publisher = client_connect(&rig, 1);
+    client_expect(subscriber, "SUBSCRIBE a", SUBSCRIBED);
+    for (unsigned key = 0; key < 32; key++) {
+        char line[128];
+        snprintf(
+            line, sizeof(line),
+            "EVAL \"redis.call('PUBLISH', 'a', 'x') return redis.call('INCR', KEYS[1])\" 1 k%u",
+            key);
+        buffer_clear(&subscriber->out);
+        client_expect(publisher, line, ":1\r\n");
+        rig_run(&rig, 100000);
+        assert_true(slice_equal(buffer_slice(&subscriber->out),
+                                slice_str("*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n")));
+    }
+    client_free(subscriber);
+    client_free(publisher);
+    rig_end(&rig);
+}
+
 #define NUMBERED "*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$5\r\n"
 
 /* Publishes `count` messages with ascending numbers, one every `us` microseconds. */
@@ -405,6 +429,7 @@ int main(void)
         cmocka_unit_test(test_figures),
         cmocka_unit_test(test_in_transactions),
         cmocka_unit_test(test_in_scripts),
+        cmocka_unit_test(test_leader_without_clients),
         cmocka_unit_test(test_older_member),
         cmocka_unit_test(test_idle_member),
         cmocka_unit_test(test_stream),

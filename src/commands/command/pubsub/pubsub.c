@@ -211,6 +211,12 @@ static void arrivals_take(struct pubsub *b)
 
 /* --- the outbox --- */
 
+/* Only sessions update f->clustered, but a leader also runs the scripts of other nodes' clients. */
+static bool has_nodes(struct front *f)
+{
+    return f->clustered || (f->reach != NULL && f->group->relay->look(f));
+}
+
 static uint64_t serial_next(struct front *f)
 {
     return __atomic_add_fetch(&f->group->pubsub_serial, 1, __ATOMIC_SEQ_CST);
@@ -435,7 +441,7 @@ bool pubsub_waits(struct call *c)
 bool pubsub_message_fits(struct call *c)
 {
     int64_t bytes_max = call_settings(c)->pubsub_peer_bytes;
-    if (c->front->clustered && c->argv[1].len + c->argv[2].len > (uint64_t)bytes_max)
+    if (has_nodes(c->front) && c->argv[1].len + c->argv[2].len > (uint64_t)bytes_max)
         call_refuse(c, REFUSAL_MESSAGE_BYTES,
                     "ERR the message is longer than pubsub-peer-bytes (%lld bytes)",
                     (long long)bytes_max);
@@ -479,7 +485,7 @@ bool pubsub_publish(struct call *c, enum topic_kind kind, struct slice channel,
     }
     struct publish *p = publish_make(f, kind, channel, message);
     p->turn = turn_of(c);
-    p->nodes = f->clustered;
+    p->nodes = has_nodes(f);
     p->serial = serial_next(f);
     metrics_add(&f->node->metrics[f->shard->id].pubsub_published, 1);
     match(p, slice_end_us(b, s != NULL));
