@@ -458,6 +458,7 @@ void cluster_recovery_look(struct cluster_shard *cs);
 /* --- cluster_loads_exchange.c --- */
 
 unsigned cluster_loads_put(struct cluster *c, struct buffer *out); /* whether it is time to tell */
+bool cluster_loads_urgent(const struct cluster *c); /* new members have yet to get the hostnames */
 void cluster_loads_heard(struct cluster *c, uint64_t from, struct slice body);
 /* Updates the default of cluster-command-bytes-max. */
 void cluster_loads_limit(struct cluster *c, const struct cluster_state *state);

@@ -44,8 +44,17 @@ static void put_hostnames(const struct cluster *c, struct buffer *out)
     }
 }
 
-/* Hostnames go out each second after a change of the members. A node may be ready within seconds,
- * and the others must know its name by then. */
+bool cluster_loads_urgent(const struct cluster *c)
+{
+    unsigned count;
+    if (c->hostnames.count == 0 || metrics_read(&c->shard->node->loads[0].told_us) == 0)
+        return false;
+    cluster_state_members(cluster_newest(c), &count);
+    return count != c->load_members;
+}
+
+/* Hostnames go out at a change of the members, and each second after it. A ready node can lose its
+ * volume at any time, and the others must know its name by then. */
 static bool is_due(struct cluster *c)
 {
     unsigned count;
@@ -71,6 +80,8 @@ unsigned cluster_loads_put(struct cluster *c, struct buffer *out)
     const char *name = cluster_hostname(&c->hostnames, c->options.self);
     buffer_append_u8(out, (uint8_t)strlen(name));
     buffer_append_str(out, name);
+    c->peer_news |= name[0] != '\0' && !c->hostnames.told;
+    c->hostnames.told = true;
     size_t usage = out->len;
     cluster_usage_encode(own, out);
     if (out->len > usage) {

@@ -388,7 +388,8 @@ static void keep_leaderless(const struct cluster *c)
 void cluster_sizes_turn(struct cluster *c)
 {
     uint64_t now_us = c->shard->now_us;
-    if (c->options.sizes_us == 0 || now_us < c->tell_us || sm_state(&c->phase) != CLUSTER_MEMBER)
+    if (c->options.sizes_us == 0 || sm_state(&c->phase) != CLUSTER_MEMBER ||
+        (now_us < c->tell_us && !cluster_loads_urgent(c)))
         return;
     BUFFER_AUTO struct buffer body = {0};
     unsigned count = 0, said = 0;

@@ -62,7 +62,8 @@ bool cluster_hostname_set(struct cluster_hostnames *names, uint64_t node, struct
 
 struct cluster_hostnames cluster_hostnames_copy(const struct cluster_hostnames *names)
 {
-    struct cluster_hostnames copy = {.count = names->count, .heard = names->heard};
+    struct cluster_hostnames copy = {
+        .count = names->count, .heard = names->heard, .told = names->told};
     if (names->count > 0) {
         copy.list = mem_alloc(names->count * sizeof(*copy.list));
         memcpy(copy.list, names->list, names->count * sizeof(*copy.list));

@@ -25,6 +25,7 @@ struct cluster_hostnames {
     struct cluster_hostname *list;
     unsigned count;
     bool heard; /* a member has sent the names that it knows, since this node started */
+    bool told;  /* this node has sent its own, since it started */
 };
 
 /* Returns "" if the node has no known hostname. */

@@ -87,6 +87,15 @@ static bool has_caught_up(const struct server *server, const struct cluster_view
     return late == 0;
 }
 
+/* If a node is lost before the others know its hostname, cluster_displaces() misses its successor.
+ */
+static bool has_told_name(const struct cluster_view *view, char why[SERVER_WHY_BYTES])
+{
+    snprintf(why, SERVER_WHY_BYTES, "this node has yet to tell the other members its host name");
+    return !cluster_view_clustered(view) || view->hostnames.told ||
+           cluster_hostname(&view->hostnames, view->self)[0] == '\0';
+}
+
 /* The node is standalone or a member. */
 static bool holds_its_place(struct server *server, const struct cluster_view *view,
                             char why[SERVER_WHY_BYTES])
@@ -107,7 +116,8 @@ bool server_is_ready(struct server *server, char why[SERVER_WHY_BYTES])
     struct cluster_view *view = server_cluster_view(server);
     bool was = atomic_load(&server->ready), ready;
     if (is_standalone_or_member(server, view, why))
-        ready = holds_its_place(server, view, why) && (was || has_caught_up(server, view, why));
+        ready = holds_its_place(server, view, why) &&
+                (was || (has_caught_up(server, view, why) && has_told_name(view, why)));
     else /* a standalone node stays ready while it enters a cluster */
         ready = was && view != NULL && !view->removed;
     cluster_view_unref(view);
