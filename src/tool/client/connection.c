@@ -145,8 +145,8 @@ static int shake(struct connection *c, struct failure *failure)
             return read_text(c, failure);
         if (shaken == ST_CLOSED)
             return failure_set(failure, ST_CLOSED,
-                               "%s closed the connection during the TLS handshake. Its disk may "
-                               "hang: see its log, or ask another node.",
+                               "%s " CONNECTION_HANDSHAKE_CLOSED ". See its log. A node of Torc "
+                               "does that while its disk hangs: then ask another node.",
                                c->name);
         if (shaken != ST_AGAIN)
             return secure_refused(c->tls, c->name, failure);

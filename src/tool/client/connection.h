@@ -13,6 +13,9 @@
 
 #define REPLY_AUTO __attribute__((cleanup(resp_reply_free)))
 
+/* In the text of connection_open()'s ST_CLOSED, if something does listen at the address. */
+#define CONNECTION_HANDSHAKE_CLOSED "closed the connection during the TLS handshake"
+
 struct connection;
 
 int connection_open(const struct address *address, const struct secure *secure, uint64_t timeout_ms,

@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -93,7 +94,7 @@ static int connect_to(struct redis_source *s, const struct address *address,
     address_append(&text, address);
     snprintf(s->name, sizeof(s->name), "the Redis at %.*s", (int)text.len, (char *)text.data);
     int st = connect_verified(s, failure);
-    if (st == ST_CLOSED)
+    if (st == ST_CLOSED && strstr(failure->text, CONNECTION_HANDSHAKE_CLOSED) == NULL)
         return failure_set(failure, st,
                            "%s refuses connections. Is it running, and is %d its port?", s->name,
                            address->port);
