@@ -1,5 +1,7 @@
 #include "cli/reply_tables.h"
 
+#include <string.h>
+
 #include "base/check.h"
 #include "cli/cluster_losses.h"
 #include "cli/keyspace_table.h"
@@ -12,9 +14,17 @@ static void append_links(const struct resp_reply *links, struct buffer *out)
     static const char *const heads[] = {"node", "state", "link from here", "id"};
     static const char *const fields[] = {"name", "reach", "link", "node"};
     struct table t = {.columns = ARRAY_SIZE(heads), .keep = 1};
-    for (size_t row = 0; row <= links->count; row++)
-        for (unsigned c = 0; c < t.columns; c++)
-            table_text(&t, c, row == 0 ? heads[c] : fields_text(&links->items[row - 1], fields[c]));
+    for (unsigned c = 0; c < t.columns; c++)
+        table_text(&t, c, heads[c]);
+    for (size_t row = 0; row < links->count; row++) {
+        const struct resp_reply *link = &links->items[row];
+        /* A link counts as broken only while its peer is alive. */
+        bool is_alive = strcmp(fields_text(link, "reach"), "alive") == 0;
+        for (unsigned c = 0; c < t.columns; c++) {
+            bool is_moot = !is_alive && strcmp(fields[c], "link") == 0;
+            table_text(&t, c, is_moot ? "-" : fields_text(link, fields[c]));
+        }
+    }
     table_print(&t, screen_width(), out);
 }
 
