@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "group/group_trial.h"
 #include "ring/slot.h"
 
 #define ORDER       "KEYSPACE ALTER 0 PARTITIONS ALL ONLINE"
@@ -165,6 +166,30 @@ static bool leaders_rest(struct reshard_scene *s)
     return __builtin_popcount(leaders) == DRILL_NODES;
 }
 
+static bool any_backs_off(struct reshard_scene *s)
+{
+    for (unsigned node = 1; node <= DRILL_NODES; node++) {
+        const struct cluster_host *h = cluster_sim_host(&s->d->sim, node);
+        const struct cluster_view *view = h != NULL ? h->shard->view : NULL;
+        for (unsigned i = 0; view != NULL && i < view->peer_count; i++)
+            if (view->peers[i].backs_off)
+                return true;
+    }
+    return false;
+}
+
+/* A node that earlier scenes have cut off twice gets no leadership until its back-off ends. */
+static void await_balance(struct reshard_scene *s)
+{
+    uint64_t begin_us = world_now_us(s->d->sim.world), since_us = begin_us;
+    while (!leaders_rest(s) && waits(s, since_us, "balanced leaders")) {
+        drill_wait(s->d, MOMENT_MS);
+        uint64_t now_us = world_now_us(s->d->sim.world);
+        if (any_backs_off(s) && now_us < begin_us + GROUP_TRIAL_MEMORY_US)
+            since_us = now_us;
+    }
+}
+
 /* KEYSPACE ALTER would always choose partition 0. */
 static void flush_into_home(struct reshard_scene *s)
 {
@@ -208,9 +233,7 @@ bool scene_next(struct reshard_scene *s)
     s->switches = s->watch.switches;
     drill_next(d);
     flush_into_home(s);
-    uint64_t since_us = world_now_us(d->sim.world);
-    while (!leaders_rest(s) && waits(s, since_us, "balanced leaders"))
-        drill_wait(d, MOMENT_MS);
+    await_balance(s);
     if (failed(s))
         return false;
     find_roles(s);
