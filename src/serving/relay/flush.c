@@ -76,6 +76,7 @@
 #include "wire/version.h"
 
 #define VIEW_WAIT_US 2000
+#define ROOM_WAIT_US 50000
 
 #define UNBEGUN_TEXT "TRYAGAIN the cluster log did not answer in time: nothing was flushed"
 #define UNKNOWN_TEXT \
@@ -158,11 +159,30 @@ static void on_spread(struct cluster_spread *spread)
     flush_end(x);
 }
 
+/* A leader that refuses to close for a full disk has asked for its reserve, which comes a moment
+ * later. Returns whether the groups will be told again. */
+static bool awaits_room(struct flush *x, unsigned item)
+{
+    struct env *env = x->front->shard->env;
+    uint64_t now_us = front_now_us(x->front);
+    if (x->history || now_us >= x->due_us || route_outcome(x->route, item) != ROUTE_REFUSED)
+        return false;
+    struct slice error = route_result(x->route, item), full = slice_str("-DISKFULL");
+    if (error.len < full.len || !slice_equal(slice_make(error.data, full.len), full))
+        return false;
+    route_free(x->route);
+    x->route = NULL;
+    env->ops->timer(env, &x->timer, now_us + ROOM_WAIT_US);
+    return true;
+}
+
 static void on_closed(void *owner)
 {
     struct flush *x = owner;
-    if (route_layer_failed(x->route) >= 0) {
-        flush_fail(x, UNCONFIRMED_TEXT);
+    int failed = route_layer_failed(x->route);
+    if (failed >= 0) {
+        if (!awaits_room(x, (unsigned)failed))
+            flush_fail(x, UNCONFIRMED_TEXT);
         return;
     }
     if (x->rehomes || x->history) {
