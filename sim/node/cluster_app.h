@@ -179,7 +179,8 @@ void cluster_sim_describe(struct cluster_sim *s, struct buffer *out);
 void cluster_sim_note(struct cluster_sim *s); /* the same, into the trace */
 /* The net is blocked between it and most others of the cluster. */
 bool cluster_sim_cut_off(const struct cluster_sim *s, unsigned node);
-/* The host that leads the partition's group, NULL: nobody does. */
+/* The host that leads the partition's group, NULL: nobody does. Hosts that know of their removal
+ * don't count: a majority of an old group can keep a leader, which serves no client. */
 struct cluster_host *cluster_sim_leader(struct cluster_sim *s, unsigned partition);
 /* A row as this host has it, its tier asked where it is not in memory: ST_NOTFOUND, or appended. */
 int cluster_sim_row(struct cluster_host *h, const struct key *key, struct buffer *out);
