@@ -73,7 +73,7 @@ static void test_one_master(void **state)
     }
 }
 
-/* node-redis is never directed to the node that it asked while another node is alive. */
+/* node-redis is never directed to the node that it asked: one that is alone refuses. */
 static void test_master_elsewhere(void **state)
 {
     static const char self[] = "$40\r\n0000000000000000000000001111000000000001\r\n";
@@ -84,8 +84,11 @@ static void test_master_elsewhere(void **state)
         fake_publish();
         ask(c, "CLUSTER SLOTS");
         buffer_append_u8(&c->out, '\0');
-        const char *master = strstr((const char *)c->out.data, "$40\r\n");
-        assert_int_equal(strncmp(master, self, strlen(self)) == 0, dead == 2);
+        const char *reply = (const char *)c->out.data, *master = strstr(reply, "$40\r\n");
+        if (dead == 2)
+            assert_ptr_equal(strstr(reply, "-CLUSTERDOWN this node is cut off"), reply);
+        else
+            assert_true(master != NULL && strncmp(master, self, strlen(self)) != 0);
     }
     fake_disconnect(c);
 }
