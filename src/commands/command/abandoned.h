@@ -24,8 +24,9 @@ struct front;
 struct front_group;
 struct session;
 
-/* Records that the process is not paused. Call several times a second from threads that execute no
- * commands. Without these calls every stall counts as a pause. */
+/* Records that the process is not paused. Call once before clients are served, and then several
+ * times a second from threads that execute no commands. Without these calls every stall counts as a
+ * pause. */
 void abandoned_heartbeat(struct front_group *group, uint64_t now_us);
 /* Call at the end of each turn, to record that the shard is running. */
 void abandoned_turn_end(struct front *f);

@@ -440,6 +440,7 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     }
     if (server->durable)
         server_snapshot_clean(server);
+    abandoned_heartbeat(server->fronts, os_mono_us()); /* a pause may begin before the first tick */
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_go_live(server->shared.threads[i]);
     if (server->shared.peers != NULL)
