@@ -213,6 +213,59 @@ static void test_clock_of_queued_frames(void **state)
     assert_false(old_frames_alarm(3000000));
 }
 
+#define SATURATED_BYTES_PER_S 2000 /* less than the answers need, so the queues grow */
+
+static void narrow_links_to(unsigned node, uint64_t bytes_per_s)
+{
+    for (unsigned from = 1; from <= rig.count; from++)
+        if (from != node)
+            net_narrow(rig.net, from, node, bytes_per_s);
+}
+
+/* Old answers keep arriving, so check-quorum is content, and no transfer ends in time. */
+static void test_saturated_leader_resigns(void **state)
+{
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        rig_start(&rig, seed, 3);
+        rig_run(&rig, 3000000);
+        unsigned saturated = leader_of(&rig, 0);
+        narrow_links_to(saturated, SATURATED_BYTES_PER_S);
+        rig_run(&rig, 10000000);
+        for (unsigned g = 0; g < GROUPS; g++)
+            assert_false(group_leads(group_of(&rig, saturated, g)));
+        uint64_t done = rig.plain_done;
+        rig_run(&rig, 3000000);
+        assert_true(rig.plain_done > done + 100);
+        narrow_links_to(saturated, 0);
+        rig_run(&rig, 60000000); /* what is queued keeps its time of arrival */
+        rig_settle(&rig);
+        rig_check(&rig);
+        verdict(&rig, seed);
+        rig_end(&rig);
+    }
+}
+
+/* The only other voter could not be elected without this node's late vote. */
+static void test_saturated_leader_of_two_stays(void **state)
+{
+    rig_start(&rig, 1, 3);
+    rig_run(&rig, 3000000);
+    unsigned saturated = leader_of(&rig, 0), other = saturated % 3 + 1;
+    struct group *g = group_of(&rig, saturated, 0);
+    struct raft_config two = {0};
+    raft_config_set(&two, rig.id[saturated][0], saturated, RAFT_VOTER);
+    raft_config_set(&two, rig.id[other][0], other, RAFT_VOTER);
+    assert_int_equal(group_change(g, &two), 0);
+    process_ready(rig.p[saturated]);
+    group_transfer(group_of(&rig, leader_of(&rig, 1), 1), rig.id[other % 3 + 1][1]);
+    rig_run(&rig, 2000000);
+    narrow_links_to(saturated, SATURATED_BYTES_PER_S);
+    rig_run(&rig, 10000000);
+    assert_true(groups_clock_bad(g->of) && raft_answers_overdue(g->raft, g->shard->now_us));
+    assert_true(group_leads(g));
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -222,6 +275,8 @@ int main(void)
         cmocka_unit_test(test_clock_ahead_witness_gone),
         cmocka_unit_test(test_clock_ahead_lost_heir),
         cmocka_unit_test(test_clock_of_queued_frames),
+        cmocka_unit_test(test_saturated_leader_resigns),
+        cmocka_unit_test(test_saturated_leader_of_two_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -4,10 +4,10 @@
 #include "raft/raft_private.h"
 
 /* A busy follower sends no answers, and a busy leader reads none. */
-static uint64_t excused_us(const struct raft *r, const struct raft_peer *p)
+static uint64_t excused_us(const struct raft *r, const struct raft_peer *p, uint64_t since_us)
 {
-    uint64_t own_us = raft_excused_us(r, r->id, p->heard_us);
-    uint64_t its_us = raft_excused_us(r, p->id, p->heard_us);
+    uint64_t own_us = raft_excused_us(r, r->id, since_us);
+    uint64_t its_us = raft_excused_us(r, p->id, since_us);
     if (PLANTED(busy_self_unexcused))
         return its_us;
     return own_us > its_us || PLANTED(busy_follower_unexcused) ? own_us : its_us;
@@ -17,7 +17,7 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
 {
     if (id == r->id && what == QUORUM_MATCH && PLANTED(leader_counts_unsynced))
         return r->log.last_index;
-    if (id == r->id && what == QUORUM_LEASE)
+    if (id == r->id && (what == QUORUM_LEASE || what == QUORUM_ANSWER_DUE))
         return UINT64_MAX; /* a leader grants no vote */
     if (id == r->id)
         return what == QUORUM_MATCH ? r->durable : what == QUORUM_ROUND ? r->round : r->now_us;
@@ -27,7 +27,9 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
     if (what == QUORUM_LEASE)
         return raft_peer_lease_us(r, p);
     if (what == QUORUM_EXCUSED)
-        return excused_us(r, p);
+        return excused_us(r, p, p->heard_us);
+    if (what == QUORUM_ANSWER_DUE)
+        return excused_us(r, p, p->round != 0 ? raft_peer_lease_us(r, p) : raft_peer_heard_us(p));
     return what == QUORUM_MATCH ? p->match : what == QUORUM_ROUND ? p->round : p->heard_us;
 }
 

@@ -175,6 +175,11 @@ static int dispatch(struct raft *r, const struct raft_event *event)
         return raft_on_change(r, event->change);
     case RAFT_TRANSFER:
         return raft_on_transfer(r, event->transfer_to);
+    case RAFT_RESIGN:
+        if (r->role != RAFT_LEADER)
+            return ST_CLOSED;
+        raft_follow(r, r->term, 0);
+        return ST_OK;
     case RAFT_APPLIED:
         on_applied(r, event->applied);
         return ST_OK;

@@ -131,6 +131,7 @@ enum raft_event_type {
                        way, or nothing of the own term is committed yet; ST_INVALID */
     RAFT_TRANSFER,  /* leader only: leadership to a voter that is up to date. ST_CLOSED, ST_INVALID,
                        ST_AGAIN */
+    RAFT_RESIGN,    /* leader only: steps down at once, as by check-quorum. ST_CLOSED */
     RAFT_APPLIED,   /* the state machine is at index */
     RAFT_COMPACTED, /* the log begins after index: all up to it is safe elsewhere. The reader
                        still has it until this step is done */
@@ -268,8 +269,8 @@ int raft_create(const struct raft_start *start, struct raft **ret_raft);
 int raft_restore(struct raft *r, const struct raft_entry *entry);
 void raft_free(struct raft *r);
 
-/* 0, or why a PROPOSE, READ, CHANGE or TRANSFER was refused, with no effect. Messages that cannot
- * be are dropped and counted, never an error. *actions holds only this step's. */
+/* 0, or why a PROPOSE, READ, CHANGE, TRANSFER or RESIGN was refused, with no effect. Messages that
+ * cannot be are dropped and counted, never an error. *actions holds only this step's. */
 int raft_step(struct raft *r, const struct raft_event *event, struct raft_actions *actions);
 
 /* Whether a PROPOSE would find room, after one of `queued_bytes`. */
@@ -278,6 +279,10 @@ bool raft_has_room(const struct raft *r, uint64_t queued_bytes);
 /* Whether a lease held at now_us lets a read that was asked for before be served without a READ,
  * once *ret_index is applied. */
 bool raft_read_now(const struct raft *r, uint64_t now_us, uint64_t *ret_index);
+
+/* Whether it leads, and the answers of a majority are overdue: two timeouts older than a lease
+ * allows. Check-quorum does not notice that while old answers keep arriving. */
+bool raft_answers_overdue(const struct raft *r, uint64_t now_us);
 
 /* After RAFT_FENCE: the new id and the whole log are durable, and no lease rests on this replica.
  */

@@ -314,7 +314,14 @@ void raft_append_answer(struct raft *r); /* what is durable by now */
 bool raft_leader_heard(struct raft *r, const struct raft_message *m, bool *ret_current);
 
 /* --- commit.c --- */
-enum raft_quorum { QUORUM_MATCH, QUORUM_ROUND, QUORUM_HEARD, QUORUM_EXCUSED, QUORUM_LEASE };
+enum raft_quorum {
+    QUORUM_MATCH,
+    QUORUM_ROUND,
+    QUORUM_HEARD,
+    QUORUM_EXCUSED,
+    QUORUM_LEASE,
+    QUORUM_ANSWER_DUE, /* the lease, or later if either side was busy or nothing was answered yet */
+};
 /* What a majority (of old and of new voters) has reached. */
 uint64_t raft_quorum(const struct raft *r, enum raft_quorum what);
 bool raft_quorum_votes(const struct raft *r);

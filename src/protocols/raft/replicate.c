@@ -312,6 +312,13 @@ static bool heard_lately(const struct raft *r)
            r->now_us <= raft_quorum(r, QUORUM_EXCUSED) + within_us;
 }
 
+bool raft_answers_overdue(const struct raft *r, uint64_t now_us)
+{
+    uint64_t within_us = 2 * raft_ms(raft_leader_timeout_ms(r));
+    return r->role == RAFT_LEADER && now_us > within_us &&
+           now_us - within_us > raft_quorum(r, QUORUM_ANSWER_DUE);
+}
+
 void raft_leader_tick(struct raft *r)
 {
     raft_transfer_tick(r);

@@ -214,6 +214,7 @@ void group_upkeep(struct group *g)
     if (g->state == GROUP_RUNNING && !g->doomed) {
         g->trial -= g->trial > 0;
         group_compact(g);
+        group_clock_resign(g);
         group_clock_hand_on(g);
         group_scrub_upkeep(g);
     }

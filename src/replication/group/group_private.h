@@ -366,6 +366,8 @@ bool groups_clock_then(struct groups *gs, uint64_t then_us, uint64_t *ret_ms);
 bool groups_clock_any(const struct groups *gs);
 void group_clock_hand_on(
     struct group *g); /* if so, to a node whose clock is right, if there is one */
+/* Steps down if the clock seems off and answers are overdue, as behind a saturated link. */
+void group_clock_resign(struct group *g);
 /* That stamp is in the log. */
 void group_time_moved(struct group *g, uint64_t stamp);
 

@@ -8,7 +8,10 @@
  *
  * A node whose clock is off by more than max-clock-skew hands its leaderships to nodes whose clocks
  * are right. Where nobody can take one over it goes on leading, and the time of its entries is that
- * of the majority's clocks, as it was last measured. */
+ * of the majority's clocks, as it was last measured.
+ *
+ * Frames that queue on a saturated link make the receiver's clock seem ahead, too. A transfer then
+ * can't succeed, because it waits for the heir's answers. Such a leader resigns. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -358,4 +361,25 @@ void group_clock_hand_on(struct group *g)
     group_awake(g)->hand_us = g->shard->now_us + (heir != 0 ? GROUP_HAND_ON_US : LOOK_US);
     if (heir != 0 && !group_transfer_to_fit(g))
         group_transfer(g, heir);
+}
+
+/* Whether the other voters can elect a leader without this one's vote, which would be late. */
+static bool others_can_elect(const struct group *g)
+{
+    const struct groups_cluster *of = g->of->options.of;
+    const struct raft_config *config = raft_config(g->raft);
+    unsigned others = 0;
+    for (unsigned i = 0; i < config->count; i++) {
+        const struct raft_member *m = &config->members[i];
+        others += (m->role & RAFT_VOTER) && m->id != g->log.state.replica &&
+                  (of == NULL || of->there(g->shard, m->node));
+    }
+    return others > raft_config_voters(config) / 2;
+}
+
+void group_clock_resign(struct group *g)
+{
+    if (g->leads && groups_clock_bad(g->of) && raft_answers_overdue(g->raft, g->shard->now_us) &&
+        others_can_elect(g))
+        group_step(g, &(struct raft_event){.type = RAFT_RESIGN});
 }
