@@ -7,13 +7,13 @@ from parts import Plan, Result, running
 from servers import Server, TorcCluster, TorcWithOneLeader, ask, wait_until
 
 DEEP = "-c 2 -P 32"
-LOADS = [("SET", 15_000, "SET" + PAIR), ("MSET of 2", 8_000, "MSET" + PAIR * 2),
-         ("MSET of 10, depth 32", 3_200, f"{DEEP} MSET" + PAIR * 10), ("MGET of 5, depth 32", 32_000, f"{DEEP} MGET" + f" {KEY}" * 5),
-         ("DEL of 5, depth 32", 1_600, f"{DEEP} DEL" + f" {KEY}" * 5)]  # the last, and short, as it uses up the keys
+LOADS = [("SET", 60_000, "SET" + PAIR), ("MSET of 2", 32_000, "MSET" + PAIR * 2),
+         ("MSET of 10, depth 32", 16_000, f"{DEEP} MSET" + PAIR * 10), ("MGET of 5, depth 32", 256_000, f"{DEEP} MGET" + f" {KEY}" * 5),
+         ("DEL of 5, depth 32", 24_000, f"{DEEP} DEL" + f" {KEY}" * 5)]  # the last, and short, as it uses up the keys
 
 
 def compare(plan: Plan, servers: list[Server]) -> Result:
-    keys = plan.size(100_000)
+    keys = plan.size(1_500_000)
     for server in servers:
         if isinstance(server, TorcCluster):
             wait_until("the option ATOMIC", functools.partial(ask, server.ports[0], "KEYSPACE ALTER 0 ATOMIC yes"))
