@@ -266,6 +266,23 @@ static void test_saturated_leader_of_two_stays(void **state)
     rig_end(&rig);
 }
 
+/* Nor could the survivor, if the third node lives but has lost its replica. */
+static void test_saturated_leader_stays_beside_a_lost_replica(void **state)
+{
+    rig_start(&rig, 1, 3);
+    rig_run(&rig, 3000000);
+    unsigned saturated = leader_of(&rig, 0), lost = saturated % 3 + 1;
+    struct group *g = group_of(&rig, saturated, 0);
+    group_transfer(group_of(&rig, leader_of(&rig, 1), 1), rig.id[lost][1]);
+    assert_int_equal(groups_destroy(host_of(&rig, lost)->on.groups, 0), 0);
+    rig_run(&rig, 8000000);
+    narrow_links_to(saturated, SATURATED_BYTES_PER_S);
+    rig_run(&rig, 10000000);
+    assert_true(groups_clock_bad(g->of) && raft_answers_overdue(g->raft, g->shard->now_us));
+    assert_true(group_leads(g));
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -277,6 +294,7 @@ int main(void)
         cmocka_unit_test(test_clock_of_queued_frames),
         cmocka_unit_test(test_saturated_leader_resigns),
         cmocka_unit_test(test_saturated_leader_of_two_stays),
+        cmocka_unit_test(test_saturated_leader_stays_beside_a_lost_replica),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

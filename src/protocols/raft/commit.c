@@ -19,6 +19,8 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
         return r->log.last_index;
     if (id == r->id && (what == QUORUM_LEASE || what == QUORUM_ANSWER_DUE))
         return UINT64_MAX; /* a leader grants no vote */
+    if (id == r->id && what == QUORUM_OTHERS_HEARD)
+        return 0;
     if (id == r->id)
         return what == QUORUM_MATCH ? r->durable : what == QUORUM_ROUND ? r->round : r->now_us;
     const struct raft_peer *p = raft_peer_find(r, id);
@@ -30,6 +32,8 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
         return excused_us(r, p, p->heard_us);
     if (what == QUORUM_ANSWER_DUE)
         return excused_us(r, p, p->round != 0 ? raft_peer_lease_us(r, p) : raft_peer_heard_us(p));
+    if (what == QUORUM_OTHERS_HEARD)
+        return raft_peer_heard_us(p);
     return what == QUORUM_MATCH ? p->match : what == QUORUM_ROUND ? p->round : p->heard_us;
 }
 

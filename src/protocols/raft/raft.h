@@ -131,7 +131,7 @@ enum raft_event_type {
                        way, or nothing of the own term is committed yet; ST_INVALID */
     RAFT_TRANSFER,  /* leader only: leadership to a voter that is up to date. ST_CLOSED, ST_INVALID,
                        ST_AGAIN */
-    RAFT_RESIGN,    /* leader only: steps down at once, as by check-quorum. ST_CLOSED */
+    RAFT_RESIGN,    /* leader only: steps down at once. ST_CLOSED */
     RAFT_APPLIED,   /* the state machine is at index */
     RAFT_COMPACTED, /* the log begins after index: all up to it is safe elsewhere. The reader
                        still has it until this step is done */
@@ -283,6 +283,8 @@ bool raft_read_now(const struct raft *r, uint64_t now_us, uint64_t *ret_index);
 /* Whether it leads, and the answers of a majority are overdue: two timeouts older than a lease
  * allows. Check-quorum does not notice that while old answers keep arriving. */
 bool raft_answers_overdue(const struct raft *r, uint64_t now_us);
+/* Leader only: whether the other voters that it has heard since then could elect a leader alone. */
+bool raft_others_suffice(const struct raft *r, uint64_t since_us);
 
 /* After RAFT_FENCE: the new id and the whole log are durable, and no lease rests on this replica.
  */

@@ -321,6 +321,7 @@ enum raft_quorum {
     QUORUM_EXCUSED,
     QUORUM_LEASE,
     QUORUM_ANSWER_DUE, /* the lease, or later if either side was busy or nothing was answered yet */
+    QUORUM_OTHERS_HEARD, /* as QUORUM_HEARD, but this replica does not count */
 };
 /* What a majority (of old and of new voters) has reached. */
 uint64_t raft_quorum(const struct raft *r, enum raft_quorum what);

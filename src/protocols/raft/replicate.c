@@ -319,6 +319,12 @@ bool raft_answers_overdue(const struct raft *r, uint64_t now_us)
            now_us - within_us > raft_quorum(r, QUORUM_ANSWER_DUE);
 }
 
+bool raft_others_suffice(const struct raft *r, uint64_t since_us)
+{
+    CHECK(r->role == RAFT_LEADER);
+    return raft_quorum(r, QUORUM_OTHERS_HEARD) > since_us;
+}
+
 void raft_leader_tick(struct raft *r)
 {
     raft_transfer_tick(r);

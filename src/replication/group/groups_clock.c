@@ -10,8 +10,9 @@
  * are right. Where nobody can take one over it goes on leading, and the time of its entries is that
  * of the majority's clocks, as it was last measured.
  *
- * Frames that queue on a saturated link make the receiver's clock seem ahead, too. A transfer then
- * can't succeed, because it waits for the heir's answers. Such a leader resigns. */
+ * Frames that queue on a saturated link make the receiver's clock seem ahead, too. Under writes a
+ * transfer then times out, because it waits for the heir's latest answer. Such a leader resigns,
+ * whatever the clocks of the other voters are. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -21,11 +22,13 @@
 #include "base/planted.h"
 #include "group/group_private.h"
 #include "node/config.h"
+#include "node/timing.h"
 
 #define WINDOW_US    2000000
 #define CLOCK_OFF    1 /* logical part of a frame's stamp: its sender knows that its clock is off */
 #define LOOK_US      200000
-#define SLEW_PERCENT 95 /* a log's time goes on so fast while it is ahead of the clocks */
+#define SILENCE_US   10000000 /* a saturated link may deliver nothing of one voter for so long */
+#define SLEW_PERCENT 95       /* a log's time goes on so fast while it is ahead of the clocks */
 
 static int64_t skew_ms(const struct groups *gs)
 {
@@ -363,23 +366,13 @@ void group_clock_hand_on(struct group *g)
         group_transfer(g, heir);
 }
 
-/* Whether the other voters can elect a leader without this one's vote, which would be late. */
-static bool others_can_elect(const struct group *g)
-{
-    const struct groups_cluster *of = g->of->options.of;
-    const struct raft_config *config = raft_config(g->raft);
-    unsigned others = 0;
-    for (unsigned i = 0; i < config->count; i++) {
-        const struct raft_member *m = &config->members[i];
-        others += (m->role & RAFT_VOTER) && m->id != g->log.state.replica &&
-                  (of == NULL || of->there(g->shard, m->node));
-    }
-    return others > raft_config_voters(config) / 2;
-}
-
 void group_clock_resign(struct group *g)
 {
-    if (g->leads && groups_clock_bad(g->of) && raft_answers_overdue(g->raft, g->shard->now_us) &&
-        others_can_elect(g))
+    uint64_t now_us = g->shard->now_us;
+    if (!g->leads || !groups_clock_bad(g->of) || !raft_answers_overdue(g->raft, now_us))
+        return;
+    /* This node's vote would be late as well, so the others must not need it. */
+    uint64_t silence_us = timing_wait_us(g->shard->node, SILENCE_US);
+    if (raft_others_suffice(g->raft, now_us > silence_us ? now_us - silence_us : 0))
         group_step(g, &(struct raft_event){.type = RAFT_RESIGN});
 }
