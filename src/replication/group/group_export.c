@@ -8,7 +8,9 @@
  * receiver that needs an earlier one gets a new stream.
  *
  * The log has to be kept from an export's index until its receiver has caught up. So a shard runs
- * only a few exports at a time. One that waits for its turn needs no log.
+ * only a few exports at a time. One that waits for its turn needs no log. A silent receiver's
+ * exports yield their turns, but not to snapshots for the same node: behind a saturated link all
+ * partitions would open theirs, and each holds a megabyte or more of the tier's read buffers.
  *
  * A snapshot may also have to wait at its receiver (group_snapshot.c). Its first chunk is repeated
  * meanwhile, and is therefore short. */
@@ -138,13 +140,26 @@ static uint64_t export_heard_us(const struct group_export *x)
     return heard_us > x->used_us ? heard_us : x->used_us;
 }
 
-static bool export_has_turn(const struct group *g)
+/* Returns the node that a snapshot goes to; 0: it is a repair, or its receiver is no member. */
+static uint64_t snapshot_node(const struct group_export *x)
 {
+    if (x->repair_node != 0 || x->group->state != GROUP_RUNNING)
+        return 0;
+    const struct raft_member *m = raft_config_find(raft_config(x->group->raft), x->to);
+    return m != NULL ? m->node : 0;
+}
+
+static bool export_has_turn(const struct group_export *next)
+{
+    const struct group *g = next->group;
+    uint64_t to_node = snapshot_node(next);
     unsigned running = 0;
     list_foreach (node, &g->of->exports) {
         const struct group_export *x = list_entry(node, struct group_export, open_link);
-        bool asked = x->wanted || g->shard->now_us < export_heard_us(x) + RUNNING_US;
-        running += asked && !x->over && !x->last;
+        if (x->over || x->last)
+            continue;
+        running += x->wanted || g->shard->now_us < export_heard_us(x) + RUNNING_US ||
+                   (to_node != 0 && snapshot_node(x) == to_node);
     }
     return running < RUNNING_MAX || g->partition == g->shard->node->partitions;
 }
@@ -173,7 +188,7 @@ static void export_open(struct group *g, struct group_export *x)
         x->answer = true;
         return;
     }
-    if (unflushed || !group_readable(g) || !export_has_turn(g)) {
+    if (unflushed || !group_readable(g) || !export_has_turn(x)) {
         export_wait(x, now_us + POLL_US);
         return;
     }
