@@ -51,6 +51,11 @@
  *    must not be overwritten: otherwise the configuration is dead. (This finds the order of writes
  *    of unique values almost without search.)
  *
+ * 8. In a history with increments, a configuration is dead if its number is above the one that a
+ *    remaining read or increment needs, and nothing that could lower the number is called before
+ *    that operation returns. (Else each subset of many concurrent increments is tried before a
+ *    delete.) Only the next entries are looked at.
+ *
  * Candidates are tried in the order of their returns, the most urgent first. Time and memory are
  * bounded: at a limit the verdict is LINEAR_UNKNOWN. */
 #include "sim/check/linear_search.h"
@@ -64,6 +69,7 @@
 #include "sim/check/linear_private.h"
 
 #define CHAIN_MAX 1024 /* operations in a chain; it bounds the recursion */
+#define AHEAD_MAX 128  /* entries that rule 8 looks at */
 
 struct linear_search *linear_search_create(const struct linear_limits *limits)
 {
@@ -149,6 +155,46 @@ static uint32_t count_member(struct linear_search *s, struct linear_class *class
     return s->source[s->done_count + member];
 }
 
+/* Is a member of the class left that was called by the horizon? */
+static bool available(const struct linear_search *s, const struct linear_class *class,
+                      uint64_t horizon)
+{
+    return class->used < class->count &&
+           s->ops[s->done_count + s->members[class->first + class->used]].call <= horizon;
+}
+
+static int64_t as_number(int64_t state)
+{
+    return state == LINEAR_ABSENT ? 0 : state;
+}
+
+static bool may_lower(const struct linear_op *op, bool pending)
+{
+    int64_t state;
+    return op->kind == LINEAR_INCR ? op->arg < 0 : linear_makes_state(op, pending, &state);
+}
+
+/* Rule 8: has the number passed one that is still needed? */
+static bool has_overshot(const struct linear_search *s)
+{
+    uint32_t at = s->entries[linear_head(s)].next;
+    for (unsigned n = 0; n < AHEAD_MAX && at != linear_head(s); n++, at = s->entries[at].next) {
+        const struct linear_op *op = &s->ops[at / 2];
+        if (may_lower(op, false))
+            return false;
+        if (at % 2 == 0 || (op->kind != LINEAR_INCR && op->kind != LINEAR_READ))
+            continue;
+        int64_t needed = op->kind == LINEAR_INCR ? op->result - op->arg : as_number(op->result);
+        if (needed >= as_number(s->state))
+            continue;
+        for (uint32_t i = 0; i < s->class_count; i++)
+            if (may_lower(&s->classes[i].op, true) && available(s, &s->classes[i], op->ret))
+                return false;
+        return true;
+    }
+    return false;
+}
+
 /* Linearizes a choice; false when that leads nowhere. Either way it must be undone by revert(). */
 static bool apply(struct linear_search *s, const struct linear_choice *choice)
 {
@@ -169,7 +215,7 @@ static bool apply(struct linear_search *s, const struct linear_choice *choice)
         s->done_high = choice->op + 1;
     s->path[s->path_len++] = s->source[choice->op];
     s->steps += 1 + choice->chain_len;
-    return alive;
+    return alive && !(s->incr && has_overshot(s));
 }
 
 static void revert(struct linear_search *s, const struct linear_node *node,
@@ -243,19 +289,6 @@ static void add_choice(struct linear_search *s, uint32_t op, const struct chain 
         choice.chain_len++;
     }
     s->choices[s->choice_count++] = choice;
-}
-
-/* Is a member of the class left that was called by the horizon? */
-static bool available(const struct linear_search *s, const struct linear_class *class,
-                      uint64_t horizon)
-{
-    return class->used < class->count &&
-           s->ops[s->done_count + s->members[class->first + class->used]].call <= horizon;
-}
-
-static int64_t as_number(int64_t state)
-{
-    return state == LINEAR_ABSENT ? 0 : state;
 }
 
 static void chain_to(struct chain *c, int64_t goal);
