@@ -33,7 +33,7 @@ static uint64_t reached(const struct raft *r, uint64_t id, enum raft_quorum what
     if (what == QUORUM_ANSWER_DUE)
         return excused_us(r, p, p->round != 0 ? raft_peer_lease_us(r, p) : raft_peer_heard_us(p));
     if (what == QUORUM_OTHERS_HEARD)
-        return raft_peer_heard_us(p);
+        return p->round != 0 ? raft_peer_heard_us(p) : 0; /* it begins as the election's time */
     return what == QUORUM_MATCH ? p->match : what == QUORUM_ROUND ? p->round : p->heard_us;
 }
 
