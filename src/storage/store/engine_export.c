@@ -12,7 +12,7 @@ struct engine_export {
     struct engine *e;
     struct engine_export_options options;
     struct tier_snapshot *snapshot;
-    struct tier_iter *it; /* NULL before the first read */
+    struct tier_iter *it; /* NULL before the first read, and once all rows are read */
     struct work work;
     bool busy, ended;
     bool keeps; /* tombstones are rows like others */
@@ -99,6 +99,8 @@ static void end(struct engine_export *x)
     put(x, tail, 12);
     buffer_append_u32(&x->out, x->crc);
     x->ended = true;
+    x->e->tier->ops->iter_close(x->it); /* the receiver may take long, and it holds buffers */
+    x->it = NULL;
 }
 
 static int read_row(struct engine_export *x)
@@ -138,7 +140,7 @@ static void export_run(struct work *work)
     memmove(x->out.data, x->out.data + x->given, x->out.len - x->given);
     x->out.len -= x->given;
     x->given = 0;
-    x->st = x->it == NULL ? begin(x) : 0;
+    x->st = x->it == NULL && !x->ended ? begin(x) : 0;
     while (x->st == 0 && !x->ended && x->out.len < x->want)
         x->st = read_row(x);
 }
