@@ -237,6 +237,7 @@ static void test_saturated_leader_resigns(void **state)
         rig_run(&rig, 3000000);
         assert_true(rig.plain_done > done + 100);
         narrow_links_to(saturated, 0);
+        rig.loading = false;
         rig_run(&rig, 60000000); /* what is queued keeps its time of arrival */
         rig_settle(&rig);
         rig_check(&rig);
