@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -175,6 +176,22 @@ static int create(struct run *r, struct pair *p, int days)
     return st < 0 ? st : write_file(r, p, false);
 }
 
+/* Holds the directory's lock until it is closed, so that no other run signs with a new CA that this
+ * one may yet remove. On a file system without locks, the run goes on without one. */
+static int open_dir(struct run *r, const char *dir)
+{
+    if (mkdir(dir, 0755) == 0 || errno == EEXIST)
+        r->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (r->dir < 0)
+        return failure_errno(&r->failure, errno, "can't use the directory", dir);
+    if (flock(r->dir, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
+        return 0;
+    fputs("torc: waiting for another process that has locked the directory.\n", stderr);
+    if (flock(r->dir, LOCK_EX) < 0)
+        return failure_errno(&r->failure, errno, "can't lock", dir);
+    return 0;
+}
+
 static int read_ca_file(struct run *r, bool is_key)
 {
     char no_password[] = ""; /* keeps OpenSSL from asking for one */
@@ -228,10 +245,9 @@ static int create_all(struct run *r, const struct args *args, struct pair *pairs
             if (strcmp(pairs[k].name, pairs[i].name) == 0)
                 return failure_set(&r->failure, ST_INVALID, "%s is given twice.", pairs[i].name);
     }
-    if (mkdir(dir, 0755) == 0 || errno == EEXIST)
-        r->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int st =
-        r->dir < 0 ? failure_errno(&r->failure, errno, "can't use the directory", dir) : open_ca(r);
+    int st = open_dir(r, dir);
+    if (st == 0)
+        st = open_ca(r);
     for (int i = 0; st == 0 && i + 1 < args->operand_count; i++)
         st = create(r, &pairs[i], args->days != 0 ? args->days : DAYS_DEFAULT);
     return st;

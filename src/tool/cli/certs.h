@@ -2,7 +2,8 @@
  *
  * Keys are ECDSA P-256, in files of mode 0600. A certificate is valid for both ends of a
  * connection, since nodes also connect to each other. It has the extensions that strict verifiers
- * require (RFC 5280). No file is overwritten, and a run that fails removes those that it wrote. */
+ * require (RFC 5280). No file is overwritten, and a run that fails removes those that it wrote.
+ * Runs in one directory take turns. */
 #pragma once
 
 #include "client/args.h"
