@@ -14,10 +14,12 @@ static uint64_t now_us(const struct quorum_turns *t)
     return world_now_us(t->sim->world);
 }
 
+/* False for a paused node. There is no state while all members are paused. */
 static bool is_member(const struct quorum_turns *t, unsigned node)
 {
-    return cluster_sim_host(t->sim, node) != NULL &&
-           cluster_state_member(cluster_sim_newest(t->sim), node) != NULL;
+    const struct cluster_state *state = cluster_sim_newest(t->sim);
+    return cluster_sim_host(t->sim, node) != NULL && state != NULL &&
+           cluster_state_member(state, node) != NULL;
 }
 
 static void check(const struct quorum_turns *t)
