@@ -114,6 +114,7 @@ struct raft_peer {
     uint32_t moved_ms; /* match rose, or it was asked where it stands; modulo 2^32 */
     uint8_t state;
     bool paused : 1;   /* PROBE: unanswered */
+    bool resent : 1;   /* an append was refused since `match` last rose */
     bool loading : 1;  /* the reader said ST_AGAIN */
     bool offered : 1;  /* it was asked to join a bond */
     bool bound : 1;    /* it has joined the bond */

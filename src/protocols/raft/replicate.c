@@ -399,7 +399,11 @@ static void refused(struct raft *r, struct raft_peer *p, const struct message_ap
         p->level = false;
     }
     if (!lost && p->state == PEER_REPLICATE) {
+        /* A follower with a nearly full disk drops a long append, refuses the short ones behind it,
+         * and accepts an empty probe. So without progress, the next probe waits for a heartbeat. */
         raft_peer_probe(r, p, p->match + 1);
+        p->paused = p->resent;
+        p->resent = true;
     } else if (lost || (p->state == PEER_PROBE && a->prev_index == p->next - 1)) {
         /* Whole terms are skipped (3.5): below the follower's hint, and where our term is not
          * above its term there. */
@@ -420,6 +424,7 @@ void raft_peer_accepted(struct raft *r, struct raft_peer *p, uint64_t index)
     if (moved) {
         p->match = index;
         p->moved_ms = now_ms(r);
+        p->resent = false;
         inflights_done(p, index);
         if (p->next <= index)
             p->next = index + 1;

@@ -320,6 +320,29 @@ static void test_probe_without_long_entry(void **state)
     cluster_free(c);
 }
 
+/* A follower's disk has room for a short append, but not for the long one before it. That is sent
+ * again at once one time, and then with the heartbeats. */
+static void test_long_entry_always_dropped(void **state)
+{
+    struct cluster *c = cluster_new(3);
+    elect(c, 1);
+    propose_long(c, 2 * c->limits.append_bytes_max);
+    propose(c, 1, "refused");
+    unsigned dropped = 0;
+    while (c->packet_count > 0 && dropped < 10) {
+        struct packet *p = packet_take(c, 0);
+        if (p->to == 3 && p->bytes.len > c->limits.append_bytes_max)
+            dropped++;
+        else
+            packet_deliver(c, p);
+        packet_free(p);
+    }
+    assert_int_equal(dropped, 2);
+    assert_int_equal(long_appends(c, false), 1);
+    assert_int_equal(status(c, 3).last_index, status(c, 1).last_index);
+    cluster_free(c);
+}
+
 /* A follower without room gets a long entry again only when it has applied the one before. */
 static void test_long_entry_awaits_room(void **state)
 {
@@ -788,6 +811,7 @@ int main(void)
         cmocka_unit_test(test_appends_are_heartbeats),
         cmocka_unit_test(test_lost_last),
         cmocka_unit_test(test_probe_without_long_entry),
+        cmocka_unit_test(test_long_entry_always_dropped),
         cmocka_unit_test(test_long_entry_awaits_room),
         cmocka_unit_test(test_spill_makes_room),
         cmocka_unit_test(test_shed_makes_no_room),
