@@ -132,6 +132,13 @@ static bool has_passed(const struct route_item *after, const struct route_item *
            !PLANTED(home_read_repeated_late);
 }
 
+/* Whether a forwarded item goes back unapplied. Its sender will try it elsewhere, so the later
+ * items of its partition must go back too (serve.h). */
+static bool is_handed_back(const struct route *r, const struct route_item *i)
+{
+    return unlikely(r->passed) && i->state == ITEM_ENDED && i->request.outcome == ROUTE_UNREACHED;
+}
+
 /* Whether sending the item in this round keeps the order within its partition, and that of
  * barriers. */
 static bool in_order(struct route *r, unsigned at)
@@ -141,9 +148,13 @@ static bool in_order(struct route *r, unsigned at)
         return true;
     for (unsigned n = 0; n < at && !r->apart; n++) {
         const struct route_item *before = route_item_of(r, n);
+        bool beside = before->request.partition == i->request.partition;
+        if (beside && is_handed_back(r, before)) {
+            route_item_end(r, i, ROUTE_UNREACHED);
+            return false;
+        }
         if (before->state == ITEM_ENDED)
             continue;
-        bool beside = before->request.partition == i->request.partition;
         if (beside && !before->gathered)
             return false; /* must go with or after the earlier item */
         if (!beside && unlikely(before->barrier || i->barrier)) {
