@@ -15,6 +15,8 @@
 
 #define DAYS_DEFAULT    365
 #define BACKDATED_S     3600 /* for machines whose clocks are behind */
+#define LOCK_WAIT_MS    10000
+#define LOCK_POLL_MS    10
 #define SERIAL_BITS     127
 #define NAME_BYTES_MAX  64 /* of a common name */
 #define HOST_BYTES_MAX  253
@@ -177,18 +179,21 @@ static int create(struct run *r, struct pair *p, int days)
 }
 
 /* Holds the directory's lock until it is closed, so that no other run signs with a new CA that this
- * one may yet remove. On a file system without locks, the run goes on without one. */
+ * one may yet remove. A run takes milliseconds, so a lock that stays is another program's, as in
+ * `flock DIR torc certs create`. Then, and on a file system without locks, the run goes on. */
 static int open_dir(struct run *r, const char *dir)
 {
     if (mkdir(dir, 0755) == 0 || errno == EEXIST)
         r->dir = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (r->dir < 0)
         return failure_errno(&r->failure, errno, "can't use the directory", dir);
-    if (flock(r->dir, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
-        return 0;
-    fputs("torc: waiting for another process that has locked the directory.\n", stderr);
-    if (flock(r->dir, LOCK_EX) < 0)
-        return failure_errno(&r->failure, errno, "can't lock", dir);
+    for (int waited_ms = 0; waited_ms < LOCK_WAIT_MS; waited_ms += LOCK_POLL_MS) {
+        if (flock(r->dir, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK)
+            break;
+        if (waited_ms == 0)
+            fputs("torc: waiting for another process that has locked the directory.\n", stderr);
+        usleep(LOCK_POLL_MS * 1000);
+    }
     return 0;
 }
 
