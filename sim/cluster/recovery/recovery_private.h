@@ -11,6 +11,7 @@
 #define PLACES     (4 * PARTITIONS) /* enough for the cluster log and three layers */
 #define TICK_MS    100
 #define MOVE_PER_S (64 << 10) /* the move-rate-bytes that each run sets */
+#define NEAR_PER_S 56         /* writes of the home, just below the rate of a copy */
 #define LAG_TICKS  50         /* a level replica has applied what was committed so long ago */
 
 struct run;
@@ -27,6 +28,7 @@ struct copies { /* of one replica, since the last fault */
     unsigned begun, installed;
     uint64_t sent;
     uint32_t generation;
+    bool outgrown; /* the log behind one of them has exceeded the stated limit */
 };
 
 struct run {

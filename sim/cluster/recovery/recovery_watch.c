@@ -39,16 +39,25 @@ struct group *recovery_replica(struct run *r, unsigned node, unsigned place,
     return g;
 }
 
+static uint64_t log_bytes(const struct group *g)
+{
+    return group_log_bytes(&g->log) +
+           (group_log_last(&g->log) - g->log.state.base_index) * ENTRY_HEADER_BYTES;
+}
+
 /* Returns how many bytes of a snapshot some node has sent to that replica. */
-static uint64_t sent_to(struct run *r, unsigned place, uint64_t replica)
+static uint64_t sent_to(struct run *r, unsigned place, uint64_t replica, bool *ret_outgrown)
 {
     uint64_t sent = 0;
+    *ret_outgrown = false;
     for (unsigned i = 1; i <= r->scene->nodes; i++) {
         struct group_status status;
         struct group_sending sending;
         const struct group *g = recovery_replica(r, i, place, &status);
-        if (g != NULL && group_sending(g, replica, &sending) && sending.sent > sent)
-            sent = sending.sent;
+        if (g == NULL || !group_sending(g, replica, &sending) || sending.sent <= sent)
+            continue;
+        sent = sending.sent;
+        *ret_outgrown = log_bytes(g) >= r->sim.log_bytes_max / 2 + sending.total;
     }
     return sent;
 }
@@ -58,8 +67,18 @@ static void count_copies(struct run *r, unsigned node, unsigned place, uint64_t 
     struct copies *c = &r->copies[node][place];
     struct engine *engine = recovery_engine(cluster_sim_life(&r->sim, node), place);
     uint32_t generation = engine_partition(engine, (uint16_t)place)->generation;
-    uint64_t sent = sent_to(r, place, replica);
-    c->begun += sent > 0 && (c->sent == 0 || sent < c->sent);
+    bool outgrown;
+    uint64_t sent = sent_to(r, place, replica, &outgrown);
+    bool begins = sent > 0 && (c->sent == 0 || sent < c->sent);
+    /* The home grows, until fast writers exceed the limit during each copy. Then only a copy that
+     * is faster than they are has to end. */
+    if (begins && c->outgrown && r->per_s > NEAR_PER_S) {
+        world_mark(r->sim.world, "copy_outgrown");
+        r->per_s = NEAR_PER_S;
+        recovery_writers_pace(r->writers, r->per_s);
+    }
+    c->outgrown = r->calm_ms != 0 && (c->outgrown || outgrown);
+    c->begun += begins;
     c->installed += generation != c->generation;
     c->sent = sent;
     c->generation = generation;

@@ -18,7 +18,6 @@
 #define LOG_BYTES_MAX (1 << 20)
 #define SLOW_PER_S    16 /* writes of the home; a copy moves 64 values a second */
 #define FAST_PER_S    128
-#define NEAR_PER_S    56    /* just below the rate of a copy */
 #define PATIENCE_MS   90000 /* of each wait for a condition */
 #define STANDSTILL_MS 10000 /* a leader has noticed by then that a follower makes no progress */
 #define COPIES_MAX    2

@@ -3,7 +3,8 @@
  * ever replaced. The seed also draws shards, fsync, the writers' pace and a quorum keyspace.
  *
  * Sizes are about a thousandth of torcd's. The home is a hundred times the kept log, and takes six
- * seconds to copy. Fast writers write twice as fast as that, unless power cuts restart repairs.
+ * seconds to copy. Fast writers write twice as fast as that, unless power cuts restart repairs, or
+ * a copy starts again after its log has exceeded the limit of docs/reference/failures.md.
  *
  *   level    after the last fault, replicas stay damaged, or don't stay within five seconds of the
  *            commit index while the writers have their pace
