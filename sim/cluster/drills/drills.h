@@ -42,6 +42,8 @@
     X(snapshot_hides_commit) \
     X(came_and_went)         \
     X(script_deposed)        \
+    X(handed_back)           \
+    X(push_unsure)           \
     X(late_after_reboot)
 
 #define X(name) void drills_##name(struct drill *d);

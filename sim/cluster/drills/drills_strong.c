@@ -9,6 +9,7 @@
 #define HELD_MS     20000
 #define FLUSH_MS    200
 #define ROUND_MS    120 /* for which each round of a read is held up */
+#define OUTAGE_MS   550 /* a forwarding node gives up one write meanwhile, but not two */
 #define FAR_TRIES   100
 #define WORDS_BYTES 16
 #define SCRIPT      "EVAL \"return redis.call('INCR', KEYS[1])\" 1 @runs"
@@ -88,6 +89,64 @@ void drills_late_after_reboot(struct drill *d)
     drill_wait(d, HELD_MS - LIMIT_MS);
     drill_heal(d);
     drill_expect(other, "GET @late", "second");
+}
+
+/* Waits for the end of a pipeline that sets @job, and then pushes to @jobs. */
+static void check_push(struct drill *d, unsigned node)
+{
+    drill_wait(d, LIMIT_MS);
+    drill_heal(d);
+    struct drill_client *c = connect_strong(d, node);
+    drill_await(c, "LLEN @jobs", "[01]");
+    if (strcmp(drill_ask(c, "LLEN @jobs"), "1") == 0)
+        drill_expect(c, "GET @job", "1");
+}
+
+/* A node reaches the leader only through a follower, which loses the leader for a moment. The
+ * follower gives up the first write of a pipeline, and must not carry out the push behind it. */
+void drills_handed_back(struct drill *d)
+{
+    unsigned leader = leader_of(d), sender = 0, middle = 0, other = 0;
+    const struct ring_row *row =
+        cluster_view_row(cluster_sim_life(&d->sim, leader)->shard->view,
+                         slot_place_partition(d->place, d->sim.partitions));
+    for (unsigned i = 1; i <= DRILL_NODES; i++) {
+        if (!ring_set_has_node(&row->owners, i))
+            sender = i;
+        else if (i != leader && middle == 0)
+            middle = i;
+        else if (i != leader)
+            other = i;
+    }
+    struct drill_client *c = connect_strong(d, sender);
+    drill_cut(d, sender, leader);
+    drill_cut(d, sender, other);
+    drill_await(c, "GET @job", "nil");
+    drill_await(c, "SET @passed 1", "OK");
+    drill_cut(d, middle, leader);
+    drill_cut(d, middle, other);
+    net_reset(d->sim.net, middle, leader);
+    net_reset(d->sim.net, middle, other);
+    drill_send(c, "SET @job 1\r\nLPUSH @jobs job");
+    drill_wait(d, OUTAGE_MS);
+    drill_join(d, middle, leader);
+    drill_join(d, middle, other);
+    check_push(d, leader);
+}
+
+/* A link breaks under a write and a numbered push. Only the push may be sent again, so it must not
+ * be. */
+void drills_push_unsure(struct drill *d)
+{
+    unsigned leader = leader_of(d), sender = leader % DRILL_NODES + 1;
+    struct drill_client *c = connect_strong(d, sender);
+    drill_ask(c, "SESSION NEW");
+    drill_expect(c, "REQ 1 LPUSH @numbered 1", "1");
+    drill_cut(d, sender, leader);
+    drill_send(c, "SET @job 1\r\nREQ 2 LPUSH @jobs job");
+    drill_wait(d, ROUND_MS);
+    net_reset(d->sim.net, sender, leader);
+    check_push(d, leader);
 }
 
 /* Finds a key whose partition another node leads, and returns that node. */

@@ -13,7 +13,10 @@ void push_order_set(struct route *r, unsigned item, bool awaited, bool follows)
 static void refuse(struct route *r, struct route_item *push)
 {
     push->follows = false;
-    route_item_refuse(r, push, "-" PUSH_ORDER_TEXT "\r\n");
+    if (push->unsure)
+        route_item_end(r, push, ROUTE_UNCERTAIN);
+    else
+        route_item_refuse(r, push, "-" PUSH_ORDER_TEXT "\r\n");
 }
 
 /* A write that is rerouted takes its pushes along. */
@@ -24,11 +27,12 @@ static bool has_failed(const struct route_item *write)
 }
 
 /* A push travels with the writes of its own partition. But a leader that is deposed may have
- * proposed those, and hand only the push back. */
+ * proposed those, and hand only the push back. And if all are lost, only numbered ones are resent.
+ */
 static bool lost_its_write(const struct route *r, unsigned item)
 {
     const struct route_item *push = route_item_of(r, item);
-    for (unsigned n = 0; n < item && !push->unsure; n++) {
+    for (unsigned n = 0; n < item && !(push->unsure && PLANTED(push_repeats_alone)); n++) {
         const struct route_item *write = route_item_of(r, n);
         if (write->awaited && has_failed(write) && (push->tries > 0 || write->ended_before) &&
             write->request.partition == push->request.partition)

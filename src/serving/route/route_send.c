@@ -132,11 +132,12 @@ static bool has_passed(const struct route_item *after, const struct route_item *
            !PLANTED(home_read_repeated_late);
 }
 
-/* Whether a forwarded item goes back unapplied. Its sender will try it elsewhere, so the later
- * items of its partition must go back too (serve.h). */
+/* Whether a forwarded item has failed. The later items of its partition then go back too (serve.h):
+ * their sender may try it elsewhere, and only the sender knows which pushes depend on it. */
 static bool is_handed_back(const struct route *r, const struct route_item *i)
 {
-    return unlikely(r->passed) && i->state == ITEM_ENDED && i->request.outcome == ROUTE_UNREACHED;
+    return unlikely(r->passed) && i->state == ITEM_ENDED && i->request.outcome != ROUTE_DONE &&
+           !PLANTED(route_hands_back_one);
 }
 
 /* Whether sending the item in this round keeps the order within its partition, and that of
