@@ -16,6 +16,7 @@
 #include "base/bytes.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "rocks/rocks_options.h"
 #include "rocks/rocks_purge.h"
 #include "rocks/rocks_room.h"
 #include "rocks/tier_rocks.h"
@@ -194,6 +195,16 @@ static bool purge_blobs(struct tier_rocks *r, char **error)
     return gone;
 }
 
+/* If a read, an ingest or this pass was the last user of a compacted file, RocksDB keeps the file
+ * until the next compaction. An idle node has none. The mutex keeps out calls whose manifest fails.
+ */
+static void delete_obsolete_files(struct tier_rocks *r)
+{
+    pthread_mutex_lock(&r->turn);
+    rocks_delete_obsolete_files(r->db);
+    pthread_mutex_unlock(&r->turn);
+}
+
 static void *pass_run(void *argument)
 {
     struct tier_rocks *r = argument;
@@ -216,6 +227,7 @@ static void *pass_run(void *argument)
         rocksdb_free(error); /* the tier may be closing */
     else
         rocks_status(r, error); /* reports any error; the next pass retries */
+    delete_obsolete_files(r);
     rocks_cache_clear_if_stale(r);
     pass_done(&p);
     r->purge.files = p.count;

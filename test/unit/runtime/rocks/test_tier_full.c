@@ -204,7 +204,9 @@ static void works_again(struct tier *tier, struct run *run)
     while (!done(tier_rocks_level0_files(tier, 1)) || !compacted(tier))
         sleep_ms(WAIT_MS);
     struct tier_stats stats;
+    uint64_t now_ms = 0;
     do { /* wait until obsolete files are deleted; each small file takes one whole block */
+        tier_rocks_purge(tier, 100, now_ms += 1000);
         sleep_ms(WAIT_MS);
         tier->ops->stats(tier, &stats);
     } while (tier_rocks_passing_bytes(tier) > 4 * stats.disk_bytes + (8 << 10));

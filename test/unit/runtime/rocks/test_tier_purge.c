@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -419,6 +420,23 @@ static void test_drops_in_many_levels(void **state)
     finish(&f);
 }
 
+/* Stands for a compacted file whose last user was a read: nothing refers to it, yet it is there. */
+static void test_obsolete_file(void **state)
+{
+    struct fixture f = {0};
+    char path[128];
+    start(&f);
+    put(&f, 1, ROWS, 0, 0);
+    snprintf(path, sizeof(path), "%s/cold/000002.sst", f.dir);
+    FILE *file = fopen(path, "wxe");
+    assert_non_null(file);
+    fclose(file);
+    purge(&f, 50);
+    assert_int_equal(access(path, F_OK), -1);
+    assert_int_equal(rows_of(&f, 1), ROWS);
+    finish(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -434,6 +452,7 @@ int main(void)
         cmocka_unit_test(test_dropped_range_without_rows),
         cmocka_unit_test(test_drops_in_many_levels),
         cmocka_unit_test(test_close_during_pass),
+        cmocka_unit_test(test_obsolete_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
