@@ -86,9 +86,14 @@ static void shrink(uint64_t *bytes, int64_t chosen, uint64_t least, uint64_t who
         *bytes = least_of(*bytes, left);
 }
 
-/* On a very small machine, the fixed fractions leave too little for the rest of the process. */
+/* On a very small machine, the fixed fractions leave too little for the rest of the process. So
+ * they do with more shards than the machine would get by default: the cache pays for those. */
 static void confine(const struct settings *s, uint64_t whole, struct config_sizes *sizes)
 {
+    uint64_t usual = whole > SHARD_MEMORY_BYTES ? whole / SHARD_MEMORY_BYTES : 1;
+    if (sizes->shards > usual)
+        shrink(&sizes->cache_bytes, s->cache_memory, SHARD_CACHE_BYTES_MIN * sizes->shards,
+               sizes->cache_bytes, REST_SHARD_BYTES * (sizes->shards - usual));
     uint64_t taken = REST_BYTES + REST_SHARD_BYTES * sizes->shards + whole / REST_PART +
                      sizes->block_cache_bytes;
     shrink(&sizes->table_bytes, s->table_memory, SHARD_TABLE_BYTES_MIN * sizes->shards, whole,
