@@ -193,6 +193,7 @@ struct config_machine {
 };
 struct config_sizes {
     uint64_t table_bytes, cache_bytes, block_cache_bytes, log_bytes_max;
+    uint64_t cache_loan_bytes;    /* the part of cache_bytes that extra shards borrow */
     uint64_t client_output_bytes; /* while the setting says 0: it may change */
     bool table_raised; /* more than table-memory says: it is the least that so many shards need */
     uint64_t maxmemory_needed; /* not 0: these sizes need so much, which is more than maxmemory */

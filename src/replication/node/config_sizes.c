@@ -87,19 +87,22 @@ static void shrink(uint64_t *bytes, int64_t chosen, uint64_t least, uint64_t who
 }
 
 /* On a very small machine, the fixed fractions leave too little for the rest of the process. So
- * they do with more shards than the machine would get by default: the cache pays for those. */
+ * they do with more shards than the machine would get by default. Those only borrow from the cache,
+ * because its size decides which commands are refused. */
 static void confine(const struct settings *s, uint64_t whole, struct config_sizes *sizes)
 {
     uint64_t usual = whole > SHARD_MEMORY_BYTES ? whole / SHARD_MEMORY_BYTES : 1;
+    uint64_t kept = sizes->cache_bytes;
     if (sizes->shards > usual)
-        shrink(&sizes->cache_bytes, s->cache_memory, SHARD_CACHE_BYTES_MIN * sizes->shards,
-               sizes->cache_bytes, REST_SHARD_BYTES * (sizes->shards - usual));
+        shrink(&kept, s->cache_memory, SHARD_CACHE_BYTES_MIN * sizes->shards, kept,
+               REST_SHARD_BYTES * (sizes->shards - usual));
     uint64_t taken = REST_BYTES + REST_SHARD_BYTES * sizes->shards + whole / REST_PART +
                      sizes->block_cache_bytes;
     shrink(&sizes->table_bytes, s->table_memory, SHARD_TABLE_BYTES_MIN * sizes->shards, whole,
            taken + whole / REQUESTS_PART);
     shrink(&sizes->cache_bytes, s->cache_memory, SHARD_CACHE_BYTES_MIN * sizes->shards, whole,
            taken + sizes->table_bytes);
+    sizes->cache_loan_bytes = sizes->cache_bytes - least_of(kept, sizes->cache_bytes);
 }
 
 void config_sizes_memory(const struct settings *s, const struct config_machine *machine,
@@ -111,7 +114,7 @@ void config_sizes_memory(const struct settings *s, const struct config_machine *
     sizes->block_cache_bytes = share(s->block_cache_memory, memory, 16, BLOCK_CACHE_BYTES_MIN);
     sizes->table_raised = sizes->table_bytes < table_min && s->table_memory != 0;
     sizes->table_bytes = sizes->table_bytes < table_min ? table_min : sizes->table_bytes;
-    sizes->maxmemory_needed = 0;
+    sizes->maxmemory_needed = sizes->cache_loan_bytes = 0;
     if (s->maxmemory != 0 && s->persistence)
         divide(s, usable_bytes(s, machine), sizes);
     else if (s->persistence)

@@ -54,6 +54,7 @@ static void apply(struct server *server, const struct settings *s)
     server->maxmemory = s->maxmemory;
     server->maxmemory_policy = s->maxmemory_policy;
     atomic_store(&server->shared.client_output_bytes, sizes.client_output_bytes);
+    atomic_store(&server->shared.cache_loan_bytes, sizes.cache_loan_bytes);
     uint64_t memory_bytes = server->memory.machine_bytes;
     uint64_t load_bytes = memory_bytes / LOAD_PART;
     __atomic_store_n(&server->shared.node->large.machine_bytes, memory_bytes, __ATOMIC_RELAXED);

@@ -131,6 +131,7 @@ void shard_memory_check(struct shard_thread *t)
         own += txn_hints_bytes(t->front->reach->hints);
     atomic_store_explicit(&m->clients_bytes, own, memory_order_relaxed);
     uint64_t bytes = budget_memory(&shared->node->large.budget) + cold_copies_bytes(t) +
+                     atomic_load(&shared->cache_loan_bytes) +
                      metrics_read(&shared->node->kept_bytes) +
                      (uint64_t)atomic_load(&shared->clients) * CLIENT_BYTES;
     for (unsigned i = 0; i < shared->count; i++)

@@ -55,6 +55,7 @@ struct shard_thread_shared {
     atomic_uint unix_accepts;              /* picks the thread for a client of the Unix socket */
     atomic_uint clients_max;               /* what descriptors allow, beside max-clients */
     _Atomic uint64_t client_output_bytes;  /* what client-output-memory 0 means; 0: no limit */
+    _Atomic uint64_t cache_loan_bytes;     /* as in struct config_sizes */
     bool core_each;                        /* there are more cores than shards */
     bool io_uring;                         /* for clients' connections, if a thread can have it */
     void (*shutdown)(void *ctx, bool now); /* from any thread */

@@ -592,9 +592,10 @@ static void test_sizes_leave_room_on_a_small_machine(void **state)
         assert_true(fixed + machine.memory_bytes / 4 <= machine.memory_bytes);
     }
     const struct config_machine container = {.memory_bytes = 256 << 20, .cores = 8};
-    assert_int_equal(config_sizes(s, &container).cache_bytes, 64 << 20);
+    assert_int_equal(config_sizes(s, &container).cache_loan_bytes, 0);
     s->shards = 4;
-    assert_int_equal(config_sizes(s, &container).cache_bytes, 48 << 20);
+    assert_int_equal(config_sizes(s, &container).cache_bytes, 64 << 20);
+    assert_int_equal(config_sizes(s, &container).cache_loan_bytes, 16 << 20);
     settings_unref(s);
 }
 
