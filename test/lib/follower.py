@@ -29,6 +29,18 @@ def source(*extra, program=None, data_dir=None):
     return server.start()
 
 
+def wait_loaded(replica):
+    """WAIT counts a replica that has yet to load its first snapshot, if the client's writes are all in that snapshot."""
+    wait_for("the replica has loaded its snapshot", lambda: b"master_link_status:up" in run(replica, "info replication"))
+
+
+@contextlib.contextmanager
+def replica_of(primary, *extra, program=None):
+    with source(*extra, "--replicaof", "127.0.0.1", str(primary.port), program=program) as replica:
+        wait_loaded(replica)
+        yield replica
+
+
 class Follower:
     """A run of torc import --follow."""
 
