@@ -9,6 +9,8 @@
 #define LIMIT_MS    8000 /* script-time-max; above cluster-timeout */
 #define OVERDUE_MS  6500 /* a run that outlasts cluster-timeout and its grace */
 #define CAP_MS      (LIMIT_MS + 5000)
+#define QUEUED      7 /* scripts that together outlast cluster-timeout and the cap */
+#define QUEUED_MS   3500
 #define FAILOVER_MS 2000 /* allows for two split votes */
 #define SETTLE_MS   1500
 #define LOOP        "for i = 1, 220000 do end " /* long enough for process_run_cost() */
@@ -121,6 +123,26 @@ static void script_is_awaited(struct scene *s)
 {
     set_cost(s, s->leader, drill_coin(s->d) ? OVERDUE_MS : draw(s, 300, OVERDUE_MS));
     drill_expect(s->at[draw(s, 1, DRILL_NODES)], INCR_ALL "1 @k", "2");
+    set_cost(s, s->leader, 0);
+}
+
+/* The last script begins more than a cap after its deadline. Since it writes nothing, its run is no
+ * move of the lane. */
+static void queued_script_is_awaited(struct scene *s)
+{
+    struct drill_client *queued[QUEUED + 1];
+    for (unsigned n = 0; n <= QUEUED; n++)
+        queued[n] = drill_open(s->d, s->outsider);
+    set_cost(s, s->leader, QUEUED_MS);
+    for (unsigned n = 0; n < QUEUED; n++)
+        drill_send(queued[n], INCR_ALL "1 @k");
+    drill_wait(s->d, QUEUED_MS / 2);
+    drill_send(queued[QUEUED], "EVAL \"" LOOP "return redis.call('EXISTS', KEYS[1])\" 1 @k");
+    for (unsigned n = 0; n < QUEUED; n++)
+        drill_check(s->d, drill_reply(queued[n])[0] != '-', "a script in a moving lane has failed");
+    set_cost(s, s->leader, OVERDUE_MS);
+    drill_check(s->d, strcmp(drill_reply(queued[QUEUED]), "1") == 0,
+                "a long script has failed after a long wait in its lane");
     set_cost(s, s->leader, 0);
 }
 
@@ -270,6 +292,7 @@ static const struct {
     {"calm", all_are_busy, false},
     {"stale", signal_is_no_news, false},
     {"liveness", script_is_awaited, false},
+    {"liveness", queued_script_is_awaited, false},
     {"liveness", read_is_awaited, false},
     {"liveness", followers_are_awaited, false},
     {"liveness", coordinator_is_awaited, false},

@@ -2,6 +2,7 @@
  * batch to its sender. */
 #include "base/planted.h"
 #include "command/front_state.h"
+#include "node/timing.h"
 #include "route/excuse.h"
 #include "route/lane/lane_request.h"
 #include "route/serve/serve_private.h"
@@ -181,6 +182,17 @@ void serve_cancel(struct serve_batch *b)
     stop(b);
 }
 
+/* A script stays queued while its lane moves (lane_keeps()), so it may begin after b->due_us. */
+static uint64_t begun_by_us(const struct serve_item *i)
+{
+    const struct serve_batch *b = i->batch;
+    if (i->state != ITEM_RUNS || PLANTED(busy_queued_unawaited))
+        return b->due_us;
+    uint64_t kept_us = serve_part(i)->lane_moved_us + timing_command_us(b->front->node);
+    kept_us = kept_us < lane_due_us(i) ? kept_us : lane_due_us(i);
+    return kept_us > b->due_us ? kept_us : b->due_us;
+}
+
 /* Whether an item that has begun is delayed by a busy replica. The others check the deadline again
  * before they write, except in quorum keyspaces. */
 static bool is_excused(const struct serve_batch *b)
@@ -192,7 +204,7 @@ static bool is_excused(const struct serve_batch *b)
         bool begun = i->state == ITEM_PROPOSED || i->state == ITEM_READS || i->state == ITEM_RUNS ||
                      i->state == ITEM_SHARES;
         if (begun && !excused)
-            excused = excuse_partition(b->front->reach, i->request.partition, b->due_us,
+            excused = excuse_partition(b->front->reach, i->request.partition, begun_by_us(i),
                                        EXCUSE_COMMIT_US);
     }
     return excused;
