@@ -186,6 +186,8 @@ void serve_cancel(struct serve_batch *b)
 static uint64_t begun_by_us(const struct serve_item *i)
 {
     const struct serve_batch *b = i->batch;
+    if (i->state == ITEM_SHARES)
+        return lane_due_us(i);
     if (i->state != ITEM_RUNS || PLANTED(busy_queued_unawaited))
         return b->due_us;
     uint64_t kept_us = serve_part(i)->lane_moved_us + timing_command_us(b->front->node);
