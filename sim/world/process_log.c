@@ -194,6 +194,8 @@ static bool make_room(struct process *p, uint64_t need, uint64_t record_bytes)
         uint64_t bytes = fits ? segment_bytes : log_spare_bytes_for(need + record_bytes);
         if (spare_make(p, bytes) < 0) {
             world_mark(p->options.world, "no_room_in_log");
+            if (sim_disk_stopped(p->disk)) /* a power cut; without room, no write would notice it */
+                log_trouble(p, ST_IO);
             return false;
         }
         if (!fits)
