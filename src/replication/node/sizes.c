@@ -346,8 +346,10 @@ static void count_lag(struct space *s)
 static struct sizes_pace grant(struct space *s, uint64_t now_us)
 {
     uint64_t bytes = 0, evictable_bytes = 0, min_ms = age_min_ms(s, now_us);
-    if (s->lag_rounds == LAG_ROUNDS && is_above(s, HELP_PERCENT))
-        min_ms = 1;
+    /* Also shards without an age help: they learn it only by evicting. */
+    bool all_help = s->lag_rounds == LAG_ROUNDS && is_above(s, HELP_PERCENT);
+    if (all_help)
+        min_ms = 0;
     for (const struct part *p = s->parts; p < s->parts + s->count; p++) {
         if (now_us >= p->fresh_until_us)
             continue;
@@ -363,7 +365,7 @@ static struct sizes_pace grant(struct space *s, uint64_t now_us)
         if (p->age_ms >= min_ms && !PLANTED(evict_by_stale_report))
             p->granted_bytes += (uint64_t)((share + evictable_bytes - 1) / evictable_bytes);
     }
-    return (struct sizes_pace){due_bytes, evictable_bytes, min_ms};
+    return (struct sizes_pace){due_bytes, evictable_bytes, all_help ? 1 : min_ms};
 }
 
 struct sizes_pace sizes_round(struct node *node, unsigned db, uint64_t now_us)

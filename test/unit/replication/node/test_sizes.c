@@ -159,6 +159,17 @@ static void test_all_help_a_shard_that_keeps_writers_waiting(void **state)
     assert_int_equal(pace_at_ages(10, 8000, 100).evictable_bytes, 1200);
 }
 
+/* Only a pace makes a shard learn its age. */
+static void test_shards_without_an_age_help_too(void **state)
+{
+    fit();
+    for (unsigned n = 0; n < SIZES_FRESH_US / SIZES_ROUND_US; n++)
+        pace_at_ages(0, 0, 400 - n);
+    struct sizes_pace pace = pace_at_ages(0, 0, 370);
+    assert_int_equal(pace.age_min_ms, 1);
+    assert_true(pace.bytes > 0);
+}
+
 static void test_inherited_excess_and_short_waits_need_no_help(void **state)
 {
     for (unsigned n = 0; n < 100; n++)
@@ -215,6 +226,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_only_the_first_ages_are_awaited, setup, teardown),
         cmocka_unit_test_setup_teardown(test_all_help_a_shard_that_keeps_writers_waiting, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_shards_without_an_age_help_too, setup, teardown),
         cmocka_unit_test_setup_teardown(test_inherited_excess_and_short_waits_need_no_help, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_report_and_its_copy_count_once, setup, teardown),
