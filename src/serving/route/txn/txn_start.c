@@ -64,13 +64,20 @@ uint64_t txn_stamp_make(struct txn *t)
     return r->late_stamp;
 }
 
+/* Whether this node may choose a transaction's time. While its clock is off, it has only an
+ * estimate from the others' messages, which is too early by the time that they were under way. */
+static bool tells_time(struct groups *gs)
+{
+    return gs == NULL || (groups_clock_known(gs) && !groups_clock_bad(gs));
+}
+
 /* Whether the commands read nothing. If they do, the run has found keys that scripts will ask for.
  * Shared scripts on keys of several partitions would mostly find wrong ones. */
-static bool runs_blind(struct txn *t, const struct groups *gs)
+static bool runs_blind(struct txn *t, struct groups *gs)
 {
     const struct txn_overlay *o = &t->overlay;
     unsigned rows = txn_overlay_count(o);
-    if (rows > 0 && gs != NULL && !groups_clock_known(gs))
+    if (rows > 0 && !tells_time(gs))
         return false; /* the partitions tell the time */
     if (rows > 0 && o->shared != NULL && o->asks &&
         txn_overlay_row(o, 0)->key.partition != txn_overlay_row(o, rows - 1)->key.partition)
