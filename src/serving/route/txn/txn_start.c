@@ -65,7 +65,7 @@ uint64_t txn_stamp_make(struct txn *t)
 }
 
 /* Whether this node may choose a transaction's time. While its clock is off, it has only an
- * estimate from the others' messages, which is too early by the time that they were under way. */
+ * estimate from the others' messages, which lags by their delay. */
 static bool tells_time(struct groups *gs)
 {
     return gs == NULL || (groups_clock_known(gs) && !groups_clock_bad(gs));
