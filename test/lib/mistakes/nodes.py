@@ -331,6 +331,7 @@ class Join(Change):
 
     name = "cluster join"
     mistakes = (*ANY, WRONG_SERVER, WRONG_NAME)
+    left_in_outage = None
 
     def prepare(self):
         resize(self.site, self.rng, MEMBERS_MIN, MEMBERS_MAX - 1)
@@ -341,9 +342,19 @@ class Join(Change):
             self.new.start()
         self.words = ["-p", self.server.port, "cluster", "join", self.new.peer, "--watch"]
 
-    def done(self, command):
+    def moves_left(self):
         moves = fields(self.server.ask("CLUSTER", "MOVES"))
-        check(self.new.name in self.listed() and moves[b"to_come"] + moves[b"under_way"] == 0, "it has not joined: %s", command.said)
+        return moves[b"to_come"] + moves[b"under_way"]
+
+    def ended_in_outage(self):
+        """--watch does not wait for the moves from a dead node. They begin when it returns, so count before that."""
+        self.left_in_outage = self.moves_left()
+
+    def done(self, command):
+        left = self.moves_left() if self.left_in_outage is None else self.left_in_outage
+        self.left_in_outage = None
+        check(self.new.name in self.listed(), "it has not joined: %s", command.said)
+        check(left == 0, "%d moves are left: %s", left, command.said)
 
     def finish(self):
         if self.mistake not in (WRONG_SERVER, WRONG_NAME):

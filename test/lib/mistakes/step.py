@@ -63,6 +63,9 @@ class Step:
     def ended(self, command):
         """After each run, whatever its exit code."""
 
+    def ended_in_outage(self):
+        """After a run that exited with 0 while a node was down, before that node returns."""
+
     def done(self, command):
         """Checks what exit 0 promises."""
         raise NotImplementedError
@@ -170,7 +173,8 @@ class Step:
         if command:
             command.resume()
         command = command or self.launch()
-        command.ends_within(OUTAGE_S)
+        if command.ends_within(OUTAGE_S) and command.process.returncode == 0:
+            self.ended_in_outage()
         victim.start()
         self.judge(command)
         if command.code != 0:
