@@ -192,6 +192,16 @@ bool txn_overlay_writes(const struct txn_overlay *o)
     return overlay_next(o->writes, &at, &key, &record);
 }
 
+bool txn_overlay_sets_ttl(const struct txn_overlay *o)
+{
+    struct record record;
+    struct key key;
+    for (size_t at = 0; overlay_next(o->writes, &at, &key, &record);)
+        if (record.flags & RECORD_EXPIRES)
+            return true;
+    return false;
+}
+
 bool txn_overlay_written(const struct txn_overlay *o, const struct txn_row *row,
                          struct record *ret_record)
 {

@@ -108,6 +108,7 @@ bool txn_overlay_run(struct txn_overlay *o, uint64_t now_ms, struct buffer *resu
 void txn_overlay_scout(struct txn_overlay *o, uint64_t now_ms);
 void txn_overlay_remember(const struct txn_overlay *o); /* updates the hints, once it is decided */
 bool txn_overlay_writes(const struct txn_overlay *o);
+bool txn_overlay_sets_ttl(const struct txn_overlay *o); /* the last run wrote a row that expires */
 /* Whether the last run has put or deleted the row. */
 bool txn_overlay_written(const struct txn_overlay *o, const struct txn_row *row,
                          struct record *ret_record);

@@ -64,25 +64,22 @@ uint64_t txn_stamp_make(struct txn *t)
     return r->late_stamp;
 }
 
-/* Whether this node may choose a transaction's time. While its clock is off, it has only an
- * estimate from the others' messages, which lags by their delay. */
-static bool tells_time(struct groups *gs)
-{
-    return gs == NULL || (groups_clock_known(gs) && !groups_clock_bad(gs));
-}
-
 /* Whether the commands read nothing. If they do, the run has found keys that scripts will ask for.
  * Shared scripts on keys of several partitions would mostly find wrong ones. */
 static bool runs_blind(struct txn *t, struct groups *gs)
 {
     const struct txn_overlay *o = &t->overlay;
     unsigned rows = txn_overlay_count(o);
-    if (rows > 0 && !tells_time(gs))
+    if (rows > 0 && gs != NULL && !groups_clock_known(gs))
         return false; /* the partitions tell the time */
     if (rows > 0 && o->shared != NULL && o->asks &&
         txn_overlay_row(o, 0)->key.partition != txn_overlay_row(o, rows - 1)->key.partition)
         return false;
-    return txn_overlay_run(&t->overlay, hlc_wall_ms(t->time), &t->result);
+    if (!txn_overlay_run(&t->overlay, hlc_wall_ms(t->time), &t->result))
+        return false;
+    /* A node whose clock is off estimates the time from the others' messages. That lags by their
+     * delay, which would shorten a TTL. */
+    return gs == NULL || !groups_clock_bad(gs) || !txn_overlay_sets_ttl(o);
 }
 
 static void fail_without_stamps(struct txn *t)
