@@ -6,7 +6,6 @@
 #define OUTSIDER    4 /* a node without groups */
 #define DISTANCE_US 200000
 #define TTL_MS      60000
-#define OLD_BYTES   500000
 
 /* Returns a client of the outsider. */
 static struct client *start(uint64_t seed)
@@ -71,7 +70,7 @@ static void test_writes_without_ttl_read_no_old_values(void **state)
     rig_run(&rig, DISTANCE_US);
     uint64_t before = net_stats(rig.net)->bytes;
     client_expect(far, "MSET a 1 b 1", "+OK\r\n");
-    assert_true(net_stats(rig.net)->bytes - before < OLD_BYTES);
+    assert_true(net_stats(rig.net)->bytes - before < 500000);
     end(far, near);
 }
 

@@ -64,8 +64,8 @@ uint64_t txn_stamp_make(struct txn *t)
     return r->late_stamp;
 }
 
-/* Whether the commands read nothing. If they do, the run has found keys that scripts will ask for.
- * Shared scripts on keys of several partitions would mostly find wrong ones. */
+/* Whether a run without rows can be committed. If not, it has found keys that scripts will ask
+ * for. Shared scripts on keys of several partitions would mostly find wrong ones. */
 static bool runs_blind(struct txn *t, struct groups *gs)
 {
     const struct txn_overlay *o = &t->overlay;
