@@ -563,12 +563,17 @@ class RebuildLog(Step):
                     server.spawn()
             site.settle(servers[:count])
         self.rng.shuffle(servers)
-        self.survivors, self.lost, self.server = servers[:2], servers[2:], servers[0]
+        self.server = servers[0]
         wait_for("five voters", lambda: all(fields(member)[b"votes"] for member in self.server.status()[b"members"]), WAIT_S, 0.1)
         eventually(self.server.pipeline, [("SET", key, key) for key in keys], seconds=WAIT_S)
+        owners = {key: [fields(r)[b"node"].decode() for r in fields(self.server.ask("EXPLAIN", key))[b"replicas"]] for key in keys}
+        keys_of = {server.name: [key for key in keys if server.name in owners[key]] for server in servers}
+        # Two survivors with the same partitions are a majority of each, and `cluster rebuild` would refuse to run.
+        second = next(server for server in servers if keys_of[server.name] != keys_of[self.server.name])
+        self.survivors, self.lost = [self.server, second], [server for server in servers[1:] if server is not second]
         self.kept = set()
         for server in self.survivors:
-            owned = [key for key in keys if server.name.encode() in [fields(r)[b"node"] for r in fields(server.ask("EXPLAIN", key))[b"replicas"]]]
+            owned = keys_of[server.name]
             wait_for("%s has its keys" % server.name, lambda: all(server.pipeline([("AT", "LOCAL", "GET", key) for key in owned])), WAIT_S, 0.1)
             self.kept |= {(0, key) for key in owned}
         for server in self.lost:
