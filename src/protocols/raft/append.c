@@ -9,9 +9,6 @@
 #include "base/planted.h"
 #include "raft/raft_private.h"
 
-/* Above appends_inflight_max, so that a leader that merely hears no refusals does not reach it. */
-#define REFUSING_BEATS_MAX 100
-
 static uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -87,7 +84,6 @@ static void refuse(struct raft *r, uint64_t prev, uint64_t prev_term)
     answer.append_result.prev_index = prev;
     answer.append_result.round = r->leader_round;
     raft_send(r, raft_node_of(r, r->leader), &answer);
-    r->refused = true;
 }
 
 void raft_append_answer(struct raft *r)
@@ -210,7 +206,6 @@ bool raft_recv_append(struct raft *r, const struct raft_message *m)
         refuse(r, a->prev_index, a->prev_term);
         return true;
     }
-    r->refusing_beats = 0;
     if (PLANTED(append_acked_unmatched)) {
         r->matched = r->log.last_index;
         raft_append_answer(r);
@@ -246,17 +241,6 @@ static bool matches(const struct raft *r, uint64_t index)
            PLANTED(heartbeat_commit_uncapped);
 }
 
-/* A leader of 0.6.0 or earlier never sends an acknowledged entry again. A later term ends its
- * leadership, and the next leader assumes nothing about this log. */
-static void end_term_if_ignored(struct raft *r)
-{
-    r->refusing_beats += r->refused;
-    r->refused = false;
-    if (r->refusing_beats < REFUSING_BEATS_MAX || raft_log_full(r) || PLANTED(older_copy_ignored))
-        return;
-    raft_follow(r, r->term + 1, 0);
-}
-
 bool raft_recv_heartbeat(struct raft *r, const struct raft_message *m)
 {
     const struct message_heartbeat *h = &m->heartbeat;
@@ -278,7 +262,6 @@ bool raft_recv_heartbeat(struct raft *r, const struct raft_message *m)
         r->fresh = false;
         refuse(r, h->commit, m->term);
     }
-    end_term_if_ignored(r);
     raft_log_rest(r);
     return true;
 }

@@ -160,7 +160,6 @@ static void term_forget(struct raft *r) /* what belonged to the term before */
     r->snapshot_index = 0;
     r->leader_round = 0;
     r->ack_owed = false;
-    r->refusing_beats = 0;
 }
 
 static void leadership_end(struct raft *r)

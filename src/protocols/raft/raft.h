@@ -94,7 +94,7 @@ struct raft_limits {               /* all > 0, unless noted */
      * leader that it knows, and a leader for answers. Without a leader it only caps the backoff. */
     uint32_t leader_timeout_ms;
     /* 0, or above election_ms and at most leader_timeout_ms. A follower that answers a heartbeat
-     * promises to grant no vote for this long. Every member must know HEARTBEAT_PROMISE. */
+     * promises to grant no vote for this long. */
     uint16_t promise_ms;
     const struct raft_excuses *excuses; /* may be NULL */
     const struct raft_links *links;     /* may be NULL */

@@ -152,8 +152,6 @@ struct raft {
     uint16_t past_count, past_cap;
     uint16_t unsynced_count, unsynced_cap;
     uint8_t held_count, held_cap;
-    bool refused;           /* a message was refused since the last heartbeat */
-    uint8_t refusing_beats; /* heartbeats that found `refused` set, since an append was accepted */
     uint16_t votes;         /* bits: places in the configuration */
     uint16_t vote_began_ms; /* when this candidature began, modulo 65536 */
     const struct raft_limits *limits;

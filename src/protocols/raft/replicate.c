@@ -258,8 +258,6 @@ uint64_t raft_next_beat_us(const struct raft *r)
 
 void raft_heartbeats(struct raft *r)
 {
-    uint64_t timeout_us = raft_ms(raft_leader_timeout_ms(r)), before_us = r->round;
-    bool asks_silent = r->now_us / timeout_us > before_us / timeout_us; /* once in each timeout */
     r->round = r->now_us > r->round ? r->now_us : r->round + 1;
     r->heartbeat_us = raft_next_beat_us(r);
     bool doubts = in_doubt(r);
@@ -274,11 +272,6 @@ void raft_heartbeats(struct raft *r)
             m.heartbeat.commit = r->commit;
         m.heartbeat.round = r->round;
         raft_send_now(r, raft_node_of(r, p->id), &m);
-        /* A follower of 0.6.0 or earlier drops a heartbeat that names an entry which it has lost.
-         * It does refuse an append. */
-        if (asks_silent && m.heartbeat.commit != 0 && before_us > p->heard_us + timeout_us &&
-            p->state != PEER_SNAPSHOT)
-            append_send(r, p, true);
     }
 }
 

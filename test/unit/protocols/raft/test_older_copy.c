@@ -51,25 +51,6 @@ static void expect_level(struct cluster *c, uint64_t term)
     cluster_free(c);
 }
 
-/* Like run_ms(), but loses the messages for which `lost` holds. */
-static void run_losing(struct cluster *c, uint64_t ms, bool (*lost)(const struct raft_message *m))
-{
-    for (uint64_t end_us = c->now_us + ms * 1000; c->now_us < end_us;) {
-        sleep_ms(c, HEARTBEAT);
-        for (uint64_t id = 1; id <= 3; id++)
-            tick(c, id);
-        while (c->packet_count != 0) {
-            struct packet *p = packet_take(c, 0);
-            struct slice bytes = buffer_slice(&p->bytes);
-            struct raft_message m;
-            assert_int_equal(message_decode(&bytes, &m), 0);
-            if (!lost(&m))
-                packet_deliver(c, p);
-            packet_free(p);
-        }
-    }
-}
-
 static void test_idle(void **state)
 {
     struct cluster *c = rolled_back();
@@ -145,72 +126,12 @@ static void test_late_refusal(void **state)
     expect_level(c, 1);
 }
 
-static bool names_lost_entry(const struct raft_message *m)
-{
-    return m->to == 3 && m->code == MESSAGE_HEARTBEAT && m->heartbeat.commit > 1;
-}
-
-/* A follower of 0.6.0 drops such a heartbeat. */
-static void test_follower_of_older_build(void **state)
-{
-    struct cluster *c = rolled_back();
-    run_losing(c, 3 * ELECTION, names_lost_entry);
-    expect_level(c, 1);
-}
-
-static bool is_first_refusal(const struct raft_message *m)
-{
-    return m->code == MESSAGE_APPEND_RESULT && !m->append_result.accepted && m->term == 1 &&
-           m->append_result.prev_index <= 6;
-}
-
-/* A leader of 0.6.0 ignores each refusal of an acknowledged entry. */
-static void test_leader_of_older_build(void **state)
-{
-    for (unsigned writes = 0; writes < 2; writes++) {
-        struct cluster *c = rolled_back();
-        if (writes)
-            assert_int_equal(propose(c, 1, "b"), 0);
-        run_losing(c, 5 * ELECTION, is_first_refusal);
-        assert_int_equal(status(c, 3).last_index, 1);
-        run_losing(c, 15 * ELECTION, is_first_refusal);
-        assert_true(status(c, 3).term > 1);
-        expect_level(c, status(c, 1).term);
-    }
-}
-
-static bool is_from_third(const struct raft_message *m)
-{
-    return m->from == 3;
-}
-
-/* A follower that has lost nothing ends no term, although its refusals get lost. */
-static void test_unheard_follower_keeps_the_term(void **state)
-{
-    struct cluster *c = cluster_new(3);
-    elect(c, 1);
-    assert_int_equal(propose(c, 1, "a"), 0);
-    assert_true(pass(c, 1, 3, true));
-    for (unsigned i = 0; i < 300; i++) {
-        assert_int_equal(propose(c, 1, "b"), 0);
-        run_losing(c, HEARTBEAT, is_from_third);
-        apply(c, 1);
-    }
-    run_ms(c, ELECTION);
-    expect_level(c, 1);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_idle),
-        cmocka_unit_test(test_under_writes),
-        cmocka_unit_test(test_by_snapshot),
-        cmocka_unit_test(test_other_entries_are_not_committed),
+        cmocka_unit_test(test_idle),         cmocka_unit_test(test_under_writes),
+        cmocka_unit_test(test_by_snapshot),  cmocka_unit_test(test_other_entries_are_not_committed),
         cmocka_unit_test(test_late_refusal),
-        cmocka_unit_test(test_follower_of_older_build),
-        cmocka_unit_test(test_leader_of_older_build),
-        cmocka_unit_test(test_unheard_follower_keeps_the_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
