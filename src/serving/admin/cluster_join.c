@@ -224,13 +224,12 @@ static const char *two_nodes_advice(const struct cluster_view *view)
            "`torc cluster moves --watch` waits for the end. Automatic failover needs a third node";
 }
 
-/* The reply for a peer port is a released text, so it has no advice. */
-static void reply_joined(struct call *c, const struct cluster_view *view, const char *address)
+static void reply_joined(struct call *c, const struct cluster_view *view)
 {
     char text[JOIN_TEXT_BYTES];
     unsigned members = count_members(view);
     snprintf(text, sizeof(text), "OK: the cluster has %u members%s", members,
-             members == 2 && !has_peer_port(view, address) ? two_nodes_advice(view) : "");
+             members == 2 ? two_nodes_advice(view) : "");
     reply_status(c, c->command->flags & CMD_OWN ? text : "OK");
 }
 
@@ -242,7 +241,7 @@ static void join_reply(const struct join *j, enum outcome outcome, const char *w
     else if (outcome == JOINED && founds)
         reply_status(j->c, "OK: a cluster of this node alone begins");
     else if (outcome == JOINED)
-        reply_joined(j->c, j->home->view, j->address);
+        reply_joined(j->c, j->home->view);
     else if (outcome == KEPT_OUT)
         reply_error(j->c, "ERR %s", why);
     else if (outcome == LATER)
@@ -311,21 +310,16 @@ static void join_wait(struct call *c, const char *address, uint64_t member)
 }
 
 /* false: no reply yet, as the member is unreachable. It may be starting, or in another cluster by
- * now. Scripts may rely on the released error for `host:peer-port`. */
+ * now. */
 static bool answer_for_member(struct call *c, const struct ring_member *m, const char *address)
 {
     const struct cluster_view *view = c->shard->view;
     const char *name = cluster_look_name(view, m->id);
-    bool released = c->argc == 2 && has_peer_port(view, address);
-    bool leaves = m->state == RING_LEAVING || m->state == RING_REMOVING;
-    bool alive = cluster_look_how(view, m->id) == CLUSTER_ALIVE;
-    if (released && (call_arg_is(c, 0, "join") || leaves || !alive))
-        reply_error(c, "ERR the node at %s is a member already: %s", address, name);
-    else if (leaves)
+    if (m->state == RING_LEAVING || m->state == RING_REMOVING)
         reply_error(c, "ERR the node at %s is leaving the cluster: CLUSTER KEEP %s cancels that",
                     address, name);
-    else if (alive)
-        reply_joined(c, view, address);
+    else if (cluster_look_how(view, m->id) == CLUSTER_ALIVE)
+        reply_joined(c, view);
     else
         return false;
     return true;
