@@ -10,11 +10,7 @@
  * The hashes that ACL LIST shows must not be enough to make a token. So without a secret, a
  * standalone node generates a key at each start. A member signs with its own random key, and
  * accepts the keys that the other nodes announce in gossip. Without a secret, gossip never leaves
- * the machine.
- *
- * Older builds know only the key of the empty secret. While such a member serves the port, all
- * nodes use that key, so that a token works everywhere. That member would accept a token made from
- * a hash anyway. */
+ * the machine. */
 #include <sodium/crypto_generichash.h>
 #include <sodium/utils.h>
 
@@ -51,28 +47,10 @@ void grpc_login_secret(struct grpc_port *port, struct slice secret, bool is_own)
         bytes_put_be64(port->standalone_secret + at, env->ops->random(env));
 }
 
-static bool older_member_serves(const struct cluster_view *view)
+static const uint8_t *signing_key(const struct grpc_port *port)
 {
-    const struct ring_map *map = view->state != NULL ? cluster_state_map(view->state) : NULL;
-    for (unsigned i = 0; map != NULL && i < view->peer_count; i++) {
-        const struct cluster_peer *peer = &view->peers[i];
-        if (peer->etcd_port != 0 && !peer->token_key.present &&
-            (peer->reach == CLUSTER_ALIVE || peer->reach == CLUSTER_SUSPECT) &&
-            ring_map_member(map, peer->node) != NULL)
-            return true;
-    }
-    return false;
-}
-
-static void signing_key(const struct grpc_port *port, uint8_t ret_key[GRPC_SECRET_BYTES])
-{
-    const struct cluster_view *view = port->front->shard->view;
-    if (!cluster_view_clustered(view))
-        memcpy(ret_key, port->standalone_secret, GRPC_SECRET_BYTES);
-    else if (port->secret_is_own && older_member_serves(view))
-        derive_key(slice_str(""), ret_key);
-    else
-        memcpy(ret_key, port->cluster_secret, GRPC_SECRET_BYTES);
+    return cluster_view_clustered(port->front->shard->view) ? port->cluster_secret
+                                                            : port->standalone_secret;
 }
 
 static void make_mac(const struct grpc_port *port, const uint8_t key[GRPC_SECRET_BYTES],
@@ -132,7 +110,7 @@ static bool is_signed_by_peer(const struct grpc_port *port, const struct user *u
 /* Returns NULL if the token is forged, expired or outdated. */
 static const struct user *user_of_token(const struct grpc_port *port, struct slice token)
 {
-    uint8_t bytes[TOKEN_BYTES_MAX], key[GRPC_SECRET_BYTES];
+    uint8_t bytes[TOKEN_BYTES_MAX];
     size_t len;
     if (sodium_hex2bin(bytes, sizeof(bytes), (const char *)token.data, token.len, NULL, &len,
                        NULL) < 0 ||
@@ -142,18 +120,18 @@ static const struct user *user_of_token(const struct grpc_port *port, struct sli
                                       slice_make(bytes + TOKEN_HEAD_BYTES, len - TOKEN_HEAD_BYTES));
     if (!has_tokens(port, u))
         return NULL;
-    signing_key(port, key);
-    return is_signed_with(port, key, u, bytes) || is_signed_by_peer(port, u, bytes) ? u : NULL;
+    bool is_signed =
+        is_signed_with(port, signing_key(port), u, bytes) || is_signed_by_peer(port, u, bytes);
+    return is_signed ? u : NULL;
 }
 
 static void reply_token(struct grpc_call *call, const struct user *u)
 {
-    uint8_t bytes[TOKEN_BYTES_MAX], key[GRPC_SECRET_BYTES];
+    uint8_t bytes[TOKEN_BYTES_MAX];
     char text[2 * TOKEN_BYTES_MAX + 1];
     size_t len = strlen(u->name);
     bytes_put_be64(bytes, front_wall_ms(call->port->front) + TOKEN_MS);
-    signing_key(call->port, key);
-    make_mac(call->port, key, u, bytes, bytes + 8);
+    make_mac(call->port, signing_key(call->port), u, bytes, bytes + 8);
     memcpy(bytes + TOKEN_HEAD_BYTES, u->name, len);
     sodium_bin2hex(text, sizeof(text), bytes, TOKEN_HEAD_BYTES + len);
     size_t begun = grpc_reply_begin(call, 0);
