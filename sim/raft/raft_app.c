@@ -233,8 +233,7 @@ static void app_turn_begin(struct process *p)
     shard_turn_begin(a->shard);
     process_clock_at(p, node_clock_ms(a->node), 0);
     uint32_t timeout_ms = a->run->timeout_ms[process_id(p)];
-    groups_set_timeout(a->groups, timeout_ms != 0 ? timeout_ms : a->run->plan.limits.election_ms,
-                       true);
+    groups_set_timeout(a->groups, timeout_ms != 0 ? timeout_ms : a->run->plan.limits.election_ms);
     for (unsigned i = 0; i < a->admin_count; i++)
         admin_run(a, &a->admin[i]);
     a->admin_count = 0;

@@ -160,22 +160,6 @@ static void test_pinned_stays(void **state)
     rig_end(&rig);
 }
 
-/* A member that does not know timeout_auto gets timeout_now, and so keeps the leadership. */
-static void test_older_build(void **state)
-{
-    const uint64_t feature = UINT64_C(1) << WIRE_FEATURE_AUTO_TRANSFER;
-    found(3, 8);
-    unsigned older = planned_for(0) % 3 + 1;
-    process_die(rig.sim.p[older], PROCESS_KILL);
-    start(older, 3);
-    host(older)->cluster->options.features &= ~feature;
-    rig_run(&rig, 10000);
-    assert_int_equal(await_plan(3), 0);
-    assert_false(cluster_state_member(cluster_sim_newest(&rig.sim), older)->features & feature);
-    assert_stays(hand_over(group_transfer), 30);
-    rig_end(&rig);
-}
-
 /* The zone gets all leaderships, and gets them back after a failure, unless a member is older. */
 static void test_leader_zone(void **state)
 {
@@ -209,8 +193,9 @@ static void test_leader_zone(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_grown),        cmocka_unit_test(test_unpinned_returns),
-        cmocka_unit_test(test_pinned_stays), cmocka_unit_test(test_older_build),
+        cmocka_unit_test(test_grown),
+        cmocka_unit_test(test_unpinned_returns),
+        cmocka_unit_test(test_pinned_stays),
         cmocka_unit_test(test_leader_zone),
     };
     if (argc == 3) { /* test_cluster_leads FROM SEEDS */

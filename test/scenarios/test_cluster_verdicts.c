@@ -204,20 +204,6 @@ static void test_late_told_by_who_died(void **state)
     rig_end(&rig);
 }
 
-/* In a rolling upgrade an older build may lead. It never reports that a replica has caught up, so
- * its size message clears the flag. */
-static void test_late_under_an_earlier_version(void **state)
-{
-    three_start(55);
-    struct cluster_host *leads = cluster_sim_leader(&rig.sim, 2);
-    unsigned leader = process_id(leads->p), other = leader % 3 + 1;
-    uint8_t body[1 + 2 + 10 + 4 * 2] = {1, 1, 0, 2, 0, 99}; /* one size, and four empty lists */
-    part(other, 2)->late = 1;
-    cluster_sizes_heard(host(other)->cluster, leader, slice_make(body, sizeof(body)));
-    assert_int_equal(part(other, 2)->late, 0);
-    rig_end(&rig);
-}
-
 /* --- writes that fail --- */
 
 static unsigned stalled_at(unsigned i)
@@ -455,7 +441,6 @@ int main(void)
         cmocka_unit_test(test_link_known_by_who_went_away),
         cmocka_unit_test(test_leaderless_told_by_who_is_cut_off),
         cmocka_unit_test(test_late_told_by_who_died),
-        cmocka_unit_test(test_late_under_an_earlier_version),
         cmocka_unit_test(test_majority_takes_no_entries),
         cmocka_unit_test(test_quorum_flushes_fail),
         cmocka_unit_test(test_difference_found_by_who_died),

@@ -100,7 +100,7 @@ static void test_probe_is_no_report(void **state)
     rig_end(&rig);
 }
 
-/* The log may be led by an older build next, which would never take a report back. */
+/* The report that takes an earlier one back may be lost. */
 static void test_report_expires(void **state)
 {
     unsigned leader = three_start(3), other = leader % 3 + 1, node = other % 3 + 1;

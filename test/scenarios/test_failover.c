@@ -8,7 +8,8 @@
 #define SHORT_ENTRIES 64  /* a transfer's target may lag by this many */
 #define LEASE_MS      264 /* the election timeout, less the clocks' drift */
 #define PULSE_MS      100
-#define FAILOVER_MS   400 /* the timeout, two ranks, and an election */
+#define UNWANTED_MS   1000 /* after which nodes without idle groups stop their pulses */
+#define FAILOVER_MS   400  /* the timeout, two ranks, and an election */
 
 static struct raft_status leader_status(unsigned partition)
 {
@@ -27,16 +28,16 @@ static void found(uint64_t seed, enum load load)
     partitions = PARTITIONS;
     rig_start(&rig, seed);
     net_set_rates(rig.net, &(struct net_rates){.delay_min_us = 200, .delay_mean_us = 500});
-    for (unsigned i = 1; i <= 3; i++) {
+    for (unsigned i = 1; i <= 3; i++)
         node_start(&rig, i, 3, true);
-        if (load == WRITES_WITHOUT_PULSES) /* as on a shard whose groups are all busy */
-            cluster_sim_host(&rig.sim, i)->cluster->options.features &=
-                ~(UINT64_C(1) << WIRE_FEATURE_PULSE);
-    }
     settle(&rig, 3, 20000);
     rig_run(&rig, 15000 + prng_below(&rig.prng, PULSE_MS));
     rig.loading = load != IDLE;
-    rig_run(&rig, 1000);
+    for (unsigned ms = 0; ms < 2 * UNWANTED_MS; ms += STEP_MS) {
+        for (unsigned key = 0; load == WRITES_WITHOUT_PULSES && key < KEYS; key++)
+            write_key(&rig, key); /* no group becomes idle */
+        rig_run(&rig, STEP_MS);
+    }
     assert_in_range(leads(3), PARTITIONS / 3, PARTITIONS / 3 + 1);
     assert_true(load != IDLE || groups_idle(cluster_sim_host(&rig.sim, 1)->groups));
 }

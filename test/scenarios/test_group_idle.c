@@ -206,7 +206,7 @@ static void test_stopped_followers_support_no_lease(void **state)
 static void set_timeout(uint32_t election_ms)
 {
     for (unsigned i = 1; i <= NODES; i++)
-        groups_set_timeout(host_of(&rig, i)->on.groups, election_ms, true);
+        groups_set_timeout(host_of(&rig, i)->on.groups, election_ms);
 }
 
 static void test_long_promise_outlasts_lowering(void **state)

@@ -266,51 +266,10 @@ static void test_stream_at_a_stop(void **state)
     end_all();
 }
 
-/* The member announces these features, and all nodes hear of it. */
-static void announce(unsigned node, uint64_t features)
-{
-    const struct cluster_member *m = cluster_state_member(rig.state, node);
-    struct cluster_command update = {
-        .code = CLUSTER_UPDATE,
-        .update = {.node = node,
-                   .host = slice_str("10.0.0.1"),
-                   .client_port = 7400,
-                   .peer_port = 7401,
-                   .version_min = m->version_min,
-                   .version_max = m->version_max,
-                   .features = features},
-    };
-    rig_obey(&rig, &update);
-    rig_views(&rig);
-}
-
-/* The error names the member whose build lacks pub/sub. */
-static void test_older_member(void **state)
-{
-    rig_start(&rig, 34, NODES, NODES);
-    rig_leaders(&rig);
-    const struct cluster_member *m = cluster_state_member(rig.state, 2);
-    char wanted[160];
-    snprintf(wanted, sizeof(wanted),
-             "-ERR node %s runs a version without pub/sub: upgrade it first\r\n", m->name);
-    announce(2, wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_PUBSUB));
-    connect_all();
-    client_expect(publishers[0], "PUBLISH a x", wanted);
-    client_expect(publishers[0], "SUBSCRIBE a", wanted);
-    snprintf(wanted, sizeof(wanted),
-             "-ERR node %s runs a version without keyspace notifications: upgrade it first\r\n",
-             m->name);
-    client_expect(publishers[0], "CONFIG SET notify-keyspace-events KEA", wanted);
-    announce(2, wire_versions.features);
-    client_expect(publishers[0], "PUBLISH a x", ":0\r\n");
-    end_all();
-}
-
 /* --- redis-mode standalone --- */
 
-#define UNCERTAIN_OF_N3                                                                          \
-    "-UNCERTAIN node n3 did not answer, or runs an older version: check its clients there. The " \
-    "other nodes found 0\r\n"
+#define UNCERTAIN_OF_N3 \
+    "-UNCERTAIN node n3 did not answer: check its clients there. The other nodes found 0\r\n"
 
 /* Clients of nodes 2 and 3 subscribe to channel `a`. */
 static void start_as_one_redis(uint64_t seed)
@@ -380,16 +339,6 @@ static void test_busy_member(void **state)
     end_all();
 }
 
-static void test_member_without_census(void **state)
-{
-    start_as_one_redis(41);
-    announce(3, wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_CENSUS));
-    assert_in_range(expect_ms("PUBLISH a x\r\nPUBSUB NUMSUB a\r\nCLIENT KILL TYPE master",
-                              ":1\r\n*2\r\n$1\r\na\r\n:2\r\n" UNCERTAIN_OF_N3),
-                    0, 30);
-    end_all();
-}
-
 static void test_too_many_channels(void **state)
 {
     start_as_one_redis(43);
@@ -430,13 +379,11 @@ int main(void)
         cmocka_unit_test(test_in_transactions),
         cmocka_unit_test(test_in_scripts),
         cmocka_unit_test(test_leader_without_clients),
-        cmocka_unit_test(test_older_member),
         cmocka_unit_test(test_idle_member),
         cmocka_unit_test(test_stream),
         cmocka_unit_test(test_stream_at_a_stop),
         cmocka_unit_test(test_pipeline_shares_a_question),
         cmocka_unit_test(test_paused_member),
-        cmocka_unit_test(test_member_without_census),
         cmocka_unit_test(test_too_many_channels),
         cmocka_unit_test(test_busy_member),
         cmocka_unit_test(test_bad_questions),

@@ -26,59 +26,36 @@ static void bring_back(void)
     rig_run(&rig, 5000000);
 }
 
-/* Makes the node announce a build without stamped flushes. */
-static void make_older(unsigned node)
-{
-    const uint64_t features = wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_FLUSHES);
-    const struct cluster_command c = {.code = CLUSTER_UPDATE,
-                                      .update = {.node = node,
-                                                 .host = slice_str("10.0.0.1"),
-                                                 .client_port = 7400,
-                                                 .peer_port = 7401,
-                                                 .version_min = 1,
-                                                 .version_max = 2,
-                                                 .features = features}};
-    rig_obey(&rig, &c);
-    hear();
-}
-
-static void allow_stamps(void)
+static void set_flush_stamps(const char *value)
 {
     const struct cluster_command set = {
         .code = CLUSTER_SET,
-        .set = {.name = slice_str("flush-stamps"), .present = true, .value = slice_str("yes")}};
+        .set = {.name = slice_str("flush-stamps"), .present = true, .value = slice_str(value)}};
     rig_obey(&rig, &set);
     hear();
 }
 
-static bool stamps_on(void)
-{
-    return (cluster_state_features(rig.state) >> WIRE_FEATURE_FLUSHES & 1) != 0;
-}
-
 /* DEL and FLUSHDB during a split. An isolated node's write after a DEL survives. Its write after a
- * flush survives only if FLUSH_TAKES_US has passed. None survives a flush if a member runs an older
- * build, or if flush-stamps, which rules out a downgrade, is off. */
+ * flush survives only if FLUSH_TAKES_US has passed. The setting flush-stamps has no effect. */
 static void test_emptied_while_apart(void **state)
 {
     static const struct {
         const char *empties, *reply;
         uint64_t wait_us;
-        bool stays, older, unset;
+        bool stays;
+        const char *flush_stamps;
     } cases[] = {
-        {"DEL a b", ":2\r\n", 1000000, true, false, false},
-        {"FLUSHDB", "+OK\r\n", 1000000, false, false, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US - 1000000, false, false, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, false, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, false, true, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, false, false, true},
+        {"DEL a b", ":2\r\n", 1000000, true, NULL},
+        {"FLUSHDB", "+OK\r\n", 1000000, false, NULL},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US - 1000000, false, NULL},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, NULL},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, "no"},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, "yes"},
     };
     for (unsigned n = 0; n < ARRAY_SIZE(cases); n++) {
         rig_start_quorum(&rig, 49 + n, 3);
-        if (cases[n].older)
-            make_older(2);
-        if (!cases[n].unset)
-            allow_stamps();
+        if (cases[n].flush_stamps != NULL)
+            set_flush_stamps(cases[n].flush_stamps);
         struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
         client_expect(c, "MSET a 1 b 2", "+OK\r\n");
         rig_run(&rig, 1000000);
@@ -89,7 +66,6 @@ static void test_emptied_while_apart(void **state)
         bring_back();
         client_expect(c, "AT all GET a\r\nAT all GET b",
                       cases[n].stays ? "$5\r\nlater\r\n$-1\r\n" : "$-1\r\n$-1\r\n");
-        assert_int_equal(stamps_on(), n > 0 && !cases[n].older && !cases[n].unset);
         client_free(c);
         client_free(d);
         rig_end(&rig);
@@ -104,7 +80,6 @@ static void test_outlived(void **state)
     for (unsigned n = 0; n < 4; n++) {
         rig.often_flush = n % 2 == 1;
         rig_start_quorum(&rig, 60 + n, 3);
-        allow_stamps();
         struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
         uint32_t before = incarnation();
         client_expect(c, "MSET a 1 b 1 c 1 n 5\r\nINCR old", "+OK\r\n:1\r\n");
@@ -433,7 +408,6 @@ static void test_under_way(void **state)
 static void test_flush_without_time(void **state)
 {
     rig_start_quorum(&rig, 83, 3);
-    allow_stamps();
     struct client *c = client_in_quorum(&rig, 2);
     process_die(rig.p[1], PROCESS_POWERCUT);
     cut_off(1);
@@ -457,7 +431,6 @@ static void test_flush_without_time(void **state)
 static void test_flush_not_begun(void **state)
 {
     rig_start_quorum(&rig, 84, 3);
-    allow_stamps();
     struct client *c = client_in_quorum(&rig, 1);
     client_expect(c, "SET a 1", "+OK\r\n");
     propose_st = ST_UNCERTAIN;
@@ -528,7 +501,6 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
 static void test_flush_without_client(void **state)
 {
     rig_start_quorum(&rig, 78, 3);
-    allow_stamps();
     struct client *c = client_in_quorum(&rig, 1);
     uint32_t before = incarnation();
     client_expect(c, "SET a 1", "+OK\r\n");

@@ -260,36 +260,6 @@ static unsigned last_owner(unsigned key)
     return (unsigned)last.node;
 }
 
-static void runs_build_with(unsigned node, uint64_t features)
-{
-    const struct cluster_command c = {.code = CLUSTER_UPDATE,
-                                      .update = {.node = node,
-                                                 .host = slice_str("10.0.0.1"),
-                                                 .client_port = 7400,
-                                                 .peer_port = 7401,
-                                                 .version_min = 1,
-                                                 .version_max = 2,
-                                                 .features = features}};
-    rig_obey(&rig, &c);
-    for (unsigned i = 1; i <= 3; i++)
-        host_view(host_of(&rig, i));
-}
-
-/* A scrub skips an owner whose build lacks the scrub messages, until that owner is upgraded. */
-static void test_older_build(void **state)
-{
-    rig_start_quorum(&rig, 7, 3);
-    unsigned node = last_owner(0);
-    write_all(0, "value");
-    scrub(); /* now the rows are on disk */
-    runs_build_with(node, wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_QUORUM_SCRUB));
-    spoil(node, 0, LOST);
-    assert_int_equal(scrub().differences, 0);
-    runs_build_with(node, wire_versions.features);
-    assert_int_equal(scrub().differences, 1);
-    rig_end(&rig);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -299,7 +269,6 @@ int main(void)
         cmocka_unit_test(test_unreadable),
         cmocka_unit_test(test_lost_and_unreadable),
         cmocka_unit_test(test_unflushable),
-        cmocka_unit_test(test_older_build),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -100,7 +100,6 @@ static void test_refusals(void **state)
     host(2)->node->grow_bytes = 0;
     rig_run(&rig, 3000);
     expect_refusal(SPREAD, "only while health is ok");
-    assert_false(cluster_state_features(host(1)->shard->view->state) >> WIRE_FEATURE_RESHARD & 1);
     end();
 }
 

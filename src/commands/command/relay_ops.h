@@ -34,7 +34,6 @@ struct relay_ops {
     bool (*message)(struct front *f, uint64_t from, const struct raft_message *message);
     /* To the subscribers of the other nodes: route/nodes/pubsub_nodes.h. */
     void (*publish)(struct front *f, uint8_t kind, struct slice channel, struct slice message);
-    const char *(*pubsub_older)(struct front *f);
     void (*pubsub_numsub)(struct call *c, enum topic_kind kind);
     void (*census)(struct call *c, struct slice part, uint64_t client, census_then *then);
     void (*publish_count)(struct call *c, enum topic_kind kind, int64_t receivers);

@@ -6,7 +6,7 @@
  *
  * One lost member is pinged each probe interval, in turn. So this costs a node one datagram an
  * interval, however many are lost and for however long. The others need not wait for their turn:
- * each is pinged when a link to it comes up. Older builds answer these pings like any other. */
+ * each is pinged when a link to it comes up. */
 #include "base/planted.h"
 #include "member/member_private.h"
 

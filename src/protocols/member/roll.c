@@ -16,7 +16,7 @@
  *
  * The pause between calls grows with the cluster, so their average traffic does not. It is shorter
  * after a call that nearly all have answered, since more failures may follow the first. A call uses
- * only the messages of probes, which older builds answer. */
+ * only the messages of probes. */
 #include "member/member_private.h"
 
 #define ROUND_INDIRECT     2

@@ -164,8 +164,6 @@ struct replica_ops {
     void (*gives)(void *ctx);
     void (*walk)(void *ctx, struct replica_walk *walk); /* starts a scan, or reads its next page */
     void (*walk_end)(void *ctx, struct replica_walk *walk);
-    /* Whether that owner's build can compare its rows with others; NULL: always. */
-    bool (*compares)(void *ctx, uint64_t replica);
     /* Reports the result of a comparison that this replica led. May be NULL. */
     void (*compared)(void *ctx, const struct replica_compared *result);
 };

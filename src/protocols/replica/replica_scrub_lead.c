@@ -349,8 +349,7 @@ uint64_t scrub_lead_due_us(const struct replica_scrub *x)
 
 static bool takes_part(const struct replica *r, unsigned i)
 {
-    return r->owner[i].id != 0 && replica_there(r, i) &&
-           (i == r->self || r->ops->compares == NULL || r->ops->compares(r->ctx, r->owner[i].id));
+    return r->owner[i].id != 0 && replica_there(r, i);
 }
 
 bool replica_may_compare(const struct replica *r)

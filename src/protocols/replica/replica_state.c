@@ -8,7 +8,7 @@
  *   | u32 keyspace, if flagged | u32 moved | u32 to, if flagged | dots (replica/dots.h)
  *
  * For `follows` see struct replica. `moved` and `to` are from struct replica_flushed, and are
- * absent until WIRE_FEATURE_FLUSHES is on.
+ * absent until a flush has had a stamp.
  *
  * `keyspace` is the latest incarnation that this replica has confirmed to others. So a confirmed
  * flush is not forgotten, even if this node's map is older after a power cut. */

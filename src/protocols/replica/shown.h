@@ -13,7 +13,7 @@
  * The most recently advanced actor comes first.
  *
  * The stamp is not in these bytes. A forwarded write carries it as the counter of a first actor 0
- * (shown_encode_stamped). Older builds can parse that, and ignore the dots of a write. */
+ * (shown_encode_stamped). */
 #pragma once
 
 #include <stdbool.h>

@@ -201,8 +201,7 @@ bool group_sending(const struct group *g, uint64_t to, struct group_sending *ret
  * has before it takes others in. */
 int group_change(struct group *g, const struct raft_config *config);
 int group_transfer(struct group *g, uint64_t to);
-/* A transfer to a replica that an operator chose: raft_status.pinned tells the new leader so. Older
- * builds can't tell the two kinds apart: to or from them every transfer is pinned. */
+/* A transfer to a replica that an operator chose: raft_status.pinned tells the new leader so. */
 int group_transfer_pinned(struct group *g, uint64_t to);
 
 /* --- standing still, for images of several groups at one moment (route/backup/serve_backup.h) ---

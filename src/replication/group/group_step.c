@@ -76,19 +76,18 @@ static uint64_t heard_node(const struct group *g, uint64_t id)
 }
 
 /* Raft asks for every transfer by TIMEOUT_NOW, which pins the leadership at the receiver. */
-static bool is_auto_transfer(const struct group *g, uint64_t node)
+static bool is_auto_transfer(const struct group *g)
 {
-    const struct groups_cluster *of = g->of->options.of;
     struct raft_status status;
     raft_status(g->raft, &status);
-    return !(status.transferring && g->pinning) && of != NULL && of->knows_auto(g->shard, node);
+    return !(status.transferring && g->pinning);
 }
 
 static void act_send(struct group *g, const struct raft_action *a)
 {
     const struct raft_message *m = &a->send.message;
     uint64_t node = a->send.node != 0 ? a->send.node : heard_node(g, m->to);
-    if (m->code != MESSAGE_TIMEOUT_NOW || !is_auto_transfer(g, node)) {
+    if (m->code != MESSAGE_TIMEOUT_NOW || !is_auto_transfer(g)) {
         groups_send(g->of, node, m);
         if (m->code == MESSAGE_HEARTBEAT)
             group_bind_offer(g, node, m);

@@ -342,12 +342,12 @@ void groups_busy(struct groups *gs, struct group *g)
         groups_timer(gs, gs->shard->now_us);
 }
 
-void groups_set_timeout(struct groups *gs, uint32_t election_ms, bool promises)
+void groups_set_timeout(struct groups *gs, uint32_t election_ms)
 {
     struct raft_limits *l = &gs->options.limits;
     uint32_t timeout_ms = election_ms > l->election_ms ? election_ms : 0;
     uint32_t promise_ms = timeout_ms < TIMING_PROMISE_MS_MAX ? timeout_ms : TIMING_PROMISE_MS_MAX;
-    if (!promises || promise_ms <= l->election_ms)
+    if (promise_ms <= l->election_ms)
         promise_ms = 0;
     if (timeout_ms == l->leader_timeout_ms && promise_ms == l->promise_ms)
         return;

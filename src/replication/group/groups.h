@@ -44,11 +44,6 @@ struct groups_cluster {
                          uint64_t *ret_stamp);
     /* What lost against a concurrent write is listed for so long, in so many bytes a partition. */
     void (*conflicts)(const struct shard *s, uint64_t *ret_keep_ms, uint64_t *ret_bytes_max);
-    /* Its build can compare replicas of MODE quorum (WIRE_FEATURE_QUORUM_SCRUB). */
-    bool (*compares)(const struct shard *s, uint64_t node);
-    /* Its build knows the message timeout_auto (WIRE_FEATURE_AUTO_TRANSFER). */
-    bool (*knows_auto)(const struct shard *s, uint64_t node);
-    bool (*pulses)(const struct shard *s, uint64_t node); /* it knows WIRE_FEATURE_PULSE */
     /* Asked only on a fenced node. */
     enum groups_fit (*fit)(const struct shard *s, uint64_t node);
     /* Asks the other owners to prefer another leader to this replica, for some seconds. */
@@ -131,9 +126,8 @@ void groups_tell(struct groups *gs, uint64_t node, const struct raft_message *me
 bool groups_tell_behind(struct groups *gs, uint64_t node, const struct raft_message *message);
 void groups_set_epoch(struct groups *gs, uint64_t epoch); /* what frames say of the map */
 uint64_t groups_epoch_heard(const struct groups *gs);     /* the highest in frames of others */
-/* The cluster's election timeout (node/timing.h). promises: every member knows
- * WIRE_FEATURE_ELECTION_TIMEOUT. From the shard's thread, also between turns. */
-void groups_set_timeout(struct groups *gs, uint32_t election_ms, bool promises);
+/* The cluster's election timeout (node/timing.h). From the shard's thread, also between turns. */
+void groups_set_timeout(struct groups *gs, uint32_t election_ms);
 /* The cluster's id when it was 0 at groups_create(). */
 void groups_set_cluster(struct groups *gs, uint64_t cluster);
 

@@ -249,8 +249,7 @@ void groups_pulse_message(struct groups *gs, uint64_t node, const struct raft_me
 void group_bind_offer(struct group *g, uint64_t node, const struct raft_message *heartbeat)
 {
     struct groups *gs = g->of;
-    const struct groups_cluster *of = gs->options.of;
-    if (!raft_bond_wanted(g->raft, heartbeat->to) || (of != NULL && !of->pulses(g->shard, node)))
+    if (!raft_bond_wanted(g->raft, heartbeat->to))
         return;
     struct groups_pair *pair = find_or_add(gs, node, shard_of(gs, node, g->id));
     if (pair == NULL)

@@ -412,6 +412,5 @@ const struct replica_ops quorum_ops = {
     .gives = quorum_gives,
     .walk = quorum_walk,
     .walk_end = quorum_walk_end,
-    .compares = quorum_compares,
     .compared = quorum_compared,
 };

@@ -193,7 +193,6 @@ bool quorum_scrub_fits(struct quorum *q); /* whether it may lead a comparison no
 void quorum_scrub_begin(struct quorum *q);
 void quorum_scrub_stop(struct quorum *q);                          /* call before freeing q */
 bool quorum_scrub_leads(const struct quorum *q);                   /* false if q is NULL */
-bool quorum_compares(void *ctx, uint64_t replica);                 /* replica_ops.compares */
 void quorum_compared(void *ctx, const struct replica_compared *c); /* replica_ops.compared */
 
 /* --- quorum_walk.c --- */

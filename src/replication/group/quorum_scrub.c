@@ -40,14 +40,6 @@ bool quorum_scrub_leads(const struct quorum *q)
     return q != NULL && q->replica != NULL && replica_compares(q->replica);
 }
 
-bool quorum_compares(void *ctx, uint64_t replica)
-{
-    struct quorum *q = ctx;
-    const struct groups_cluster *of = q->of->options.of;
-    return of == NULL || of->compares == NULL ||
-           of->compares(quorum_shard(q), quorum_node_of(q, replica));
-}
-
 static const char *name_of(const struct quorum *q, uint64_t node)
 {
     const struct groups_cluster *of = q->of->options.of;

@@ -49,7 +49,6 @@ void recovery_list_add(struct recovery_list *list, const struct recovery_note *n
     sum->total += note->total;
     sum->behind += note->behind;
     sum->still += note->still;
-    sum->delays += note->delays;
     sum->first = note->first < sum->first ? note->first : sum->first;
     sum->attempt = note->attempt > sum->attempt ? note->attempt : sum->attempt;
     sum->healed_ms = note->healed_ms > sum->healed_ms ? note->healed_ms : sum->healed_ms;
@@ -100,7 +99,7 @@ void recovery_notes_decode(struct recovery_notes *r, uint64_t from, uint64_t now
         union fields f;
         for (unsigned v = 0; v < FIELDS; v++, at += 8)
             f.values[v] = bytes_get_u64(report.data + at);
-        if (f.note.kind < RECOVERY_KINDS)
+        if (f.note.kind < RECOVERY_KINDS && f.note.kind != RECOVERY_UNUSED)
             r->heard[kept++] = (struct heard){from, shard, now_us + RECOVERY_VALID_US, f.note};
     }
     r->count = kept;

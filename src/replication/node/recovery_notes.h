@@ -2,8 +2,8 @@
  * writes stall. It serves status and refusals, and is not stored. Any thread may call these
  * functions.
  *
- * A report replaces all earlier notes of its shard. It is a MESSAGE_CLUSTER_SIZES of a format that
- * older builds ignore, little endian:
+ * A report replaces all earlier notes of its shard. It is a body of MESSAGE_CLUSTER_SIZES,
+ * little endian:
  *
  *   u8 4 | u16 shard | notes, each the fields of struct recovery_note as u64, in their order */
 #pragma once
@@ -23,7 +23,7 @@ enum recovery_kind {
     RECOVERY_NO_COPY,   /* and so have all other owners */
     RECOVERY_LAST_COPY, /* no owner with whole rows is up; `other` is such an owner */
     RECOVERY_WAITS,     /* the move that heals a quorum replica needs `other`, which is down */
-    RECOVERY_OLD_BUILD, /* `other` has whole rows, but can't send them */
+    RECOVERY_UNUSED,    /* keeps the numbers; ignored when received */
     RECOVERY_NO_ROOM,   /* it could not store the copy */
     RECOVERY_HEALS,
     /* `node` gets a copy (group/group_copy.h) */
@@ -43,9 +43,11 @@ struct recovery_note {
     uint64_t kind, node, other;
     uint64_t partitions, first;   /* how many, and the lowest place */
     uint64_t sent, total, behind; /* bytes, bytes, entries */
-    uint64_t still, delays;       /* partitions without progress; with writers that 0.5.0 slows */
+    uint64_t still, unused;       /* partitions without progress; sent as 0 */
     uint64_t attempt, healed_ms;  /* the highest; the latest, wall time */
 };
+
+_Static_assert(sizeof(struct recovery_note) == 12 * 8, "the previous release reads these fields");
 
 struct recovery_list {
     struct recovery_note *notes; /* owned; ordered by kind, node and other */

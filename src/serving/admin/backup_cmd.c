@@ -15,7 +15,6 @@
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "command/session_state.h"
-#include "wire/version.h"
 
 #define EVERY_MS_MAX 86400000 /* the longest interval between two points of an archive */
 
@@ -301,17 +300,6 @@ static void report_restored(struct call *c, struct node_backups *b)
         reply_ok(c);
 }
 
-static bool members_let_overfill(const struct cluster_view *view)
-{
-    unsigned count = 0;
-    const struct cluster_member *members =
-        cluster_view_clustered(view) ? cluster_state_members(view->state, &count) : NULL;
-    for (unsigned i = 0; i < count; i++)
-        if (!(members[i].features >> WIRE_FEATURE_OVERFILL & 1))
-            return false;
-    return true;
-}
-
 /* Only a user that could lift a limit may exceed it (command/admit_size.h). */
 static void report_overfill(struct call *c)
 {
@@ -325,10 +313,6 @@ static void report_overfill(struct call *c)
                          RIGHTS_YES) {
         reply_error(c,
                     "NOPERM exceeding a MAXSIZE needs the rights to change it: ~* +keyspace|alter");
-    } else if (on && !members_let_overfill(c->shard->view)) {
-        reply_error(
-            c,
-            "ERR a member runs an older build, which lets no restore exceed a MAXSIZE: upgrade it");
     } else {
         c->session->overfills = on;
         reply_ok(c);

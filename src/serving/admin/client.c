@@ -275,8 +275,8 @@ static void reply_found(struct call *c, struct slice parts, const char *missing)
         reply_ok(c);
     else if (missing != NULL)
         reply_error(c,
-                    "UNCERTAIN node %s did not answer, or runs an older version: check its "
-                    "clients there. The other nodes found %lld",
+                    "UNCERTAIN node %s did not answer: check its clients there. The other "
+                    "nodes found %lld",
                     missing, (long long)sum);
     else if (old_form)
         reply_error(c, "ERR No such client");

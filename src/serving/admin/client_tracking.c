@@ -12,7 +12,6 @@
 #include "command/tracking/tracker.h"
 #include "command/tracking/tracking.h"
 #include "node/shares.h"
-#include "wire/version.h"
 
 #define SWITCH_TEXT \
     " before disabling tracking for this client, and then re-enabling it with a different mode."
@@ -94,13 +93,6 @@ static bool is_available(struct call *c, bool bcast)
                          "MULTI");
     if (!call_clustered(c))
         return true;
-    const struct cluster_member *older =
-        cluster_state_member_without(c->shard->view->state, WIRE_FEATURE_TRACKING);
-    if (older != NULL) {
-        reply_error(c, "ERR node %s runs an older version without CLIENT TRACKING: upgrade it",
-                    older->name);
-        return false;
-    }
     unsigned place = front_key(c->front, c->db, slice_str("")).partition;
     if (bcast && cluster_view_quorum(c->shard->view, place))
         return refuse(c,
@@ -128,8 +120,7 @@ static bool redirects_to_other_nodes(const struct call *c)
 /* For a receiver that this node does not have. */
 static bool was_found_elsewhere(struct call *c, uint64_t id)
 {
-    if (!redirects_to_other_nodes(c) || id < CLIENT_ID_MARK ||
-        c->session->tracker->seek.verdict == REDIRECT_OLDER)
+    if (!redirects_to_other_nodes(c) || id < CLIENT_ID_MARK)
         return refuse(c, call_clustered(c) ? NOT_HERE_TEXT : NO_RECEIVER_TEXT);
     const struct redirect_seek *seek = &c->session->tracker->seek;
     const struct cluster_member *member = cluster_state_member(c->shard->view->state, seek->node);

@@ -20,7 +20,6 @@
 #include "cluster/status/cluster_outlook.h"
 #include "command/access/flush_log.h"
 #include "command/pending.h"
-#include "command/relay_ops.h"
 #include "command/session_state.h"
 
 #define SEEN_EVERY_US 2000 /* whether the view has what was decided */
@@ -33,12 +32,10 @@ struct change {
     struct call *c; /* NULL: the client is gone */
     struct shard *home;
     cluster_then_fn *then;
-    const char *status;           /* the reply if there is no `then`; static */
-    bool judged;                  /* refusals are for `then` */
-    void (*next)(struct call *c); /* of cluster_switch_on(), in place of `then` */
-    uint64_t features;            /* still to switch on before `next` */
-    cluster_step_fn *step;        /* of cluster_change_step(), in place of `then` */
-    struct slice state;           /* for `step`; points behind this struct */
+    const char *status;    /* the reply if there is no `then`; static */
+    bool judged;           /* refusals are for `then` */
+    cluster_step_fn *step; /* of cluster_change_step(), in place of `then` */
+    struct slice state;    /* for `step`; points behind this struct */
     struct cluster_result result;
     uint64_t until_us;
     struct flush_request record; /* of cluster_change_recorded() */
@@ -130,8 +127,6 @@ static void change_end(struct change *change)
     if (c != NULL) {
         if (change->step != NULL)
             change->step(c, 0, &change->result, change + 1);
-        else if (change->next != NULL && (change->result.st >= 0 || change->result.st == ST_EXISTS))
-            cluster_switch_on(c, change->features, change->next);
         else if (change->result.st < 0 && !change->judged)
             cluster_reply_refusal(c, 0, &change->result);
         else if (change->then != NULL)
@@ -158,7 +153,7 @@ static void on_spread(struct cluster_spread *spread)
 /* This node has it, or will not in time. */
 static void change_spread(struct change *change)
 {
-    if (change->c == NULL || change->then != NULL || change->next != NULL || change->step != NULL ||
+    if (change->c == NULL || change->then != NULL || change->step != NULL ||
         change->result.st < 0 || !is_seen(change)) {
         change_end(change);
         return;
@@ -252,17 +247,6 @@ void cluster_change_recorded(struct call *c, const struct cluster_command *comma
     begin(c, command, &(struct change){.status = "OK", .record = *record});
 }
 
-void cluster_switch_on(struct call *c, uint64_t features, void (*next)(struct call *c))
-{
-    if (features == 0) {
-        next(c);
-        return;
-    }
-    uint8_t newest = (uint8_t)(63 - __builtin_clzll(features));
-    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {.feature = newest}};
-    begin(c, &on, &(struct change){.next = next, .features = features & ~(UINT64_C(1) << newest)});
-}
-
 /* --- checks and changes that several commands share --- */
 
 bool cluster_zone_arg(struct call *c, int i)
@@ -286,22 +270,8 @@ bool cluster_quorum_allowed(struct call *c)
     return false;
 }
 
-/* Older builds can't read "1.5s" or "2MiB", and would use the setting's default. */
-static bool has_newer_syntax(struct slice value)
-{
-    return value.len >= 2 && (memchr(value.data, '.', value.len) != NULL ||
-                              slice_is_word(slice_make(value.data + value.len - 2, 2), "ib"));
-}
-
 static void set(struct call *c, enum cluster_setting_id id, bool present, struct slice value)
 {
-    char whole[32];
-    uint64_t number;
-    if (id != CLUSTER_SETTING_LABEL && id != CLUSTER_SETTING_LEADER_ZONE &&
-        has_newer_syntax(value) && cluster_setting_parse(id, value, &number) == 0) {
-        cluster_setting_format(id, number, whole);
-        value = slice_str(whole);
-    }
     struct cluster_command command = {
         .code = CLUSTER_SET,
         .set = {.name = slice_str(cluster_setting_name(id)), .present = present, .value = value},
@@ -311,14 +281,8 @@ static void set(struct call *c, enum cluster_setting_id id, bool present, struct
 
 void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct slice value)
 {
-    bool events = id == CLUSTER_SETTING_NOTIFY_KEYSPACE_EVENTS;
-    const char *older = events ? c->front->group->relay->pubsub_older(c->front) : NULL;
-    if (older != NULL)
-        reply_error(c,
-                    "ERR node %s runs a version without keyspace notifications: upgrade it first",
-                    older);
-    else if (id == CLUSTER_SETTING_LEADER_ZONE && value.len > 0 &&
-             !cluster_zone_can_lead(c->shard->view->state, value))
+    if (id == CLUSTER_SETTING_LEADER_ZONE && value.len > 0 &&
+        !cluster_zone_can_lead(c->shard->view->state, value))
         reply_error(
             c, "ERR zone '%.*s' has no node that can lead: CLUSTER ZONE puts a node into a zone",
             (int)value.len, (const char *)value.data);

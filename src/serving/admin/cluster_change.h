@@ -26,14 +26,7 @@ struct flush_request;
 void cluster_change_recorded(struct call *c, const struct cluster_command *command,
                              const struct flush_request *record);
 
-/* Proposes each feature of the bitmask, then runs `next`; at once if the mask is empty. A feature
- * that is already on is no error. Any other refusal is replied, and ends the call.
- *
- * The newest feature goes first. A build that knows it knows the older ones too, so none of those
- * is refused after one was irreversibly switched on. */
-void cluster_switch_on(struct call *c, uint64_t features, void (*next)(struct call *c));
-
-/* A setting of the cluster gets that value, which can be read, unless a member does not know it. */
+/* Gives a setting of the cluster a value that cluster_setting_parse() accepts. */
 void cluster_change_setting(struct call *c, enum cluster_setting_id id, struct slice value);
 void cluster_change_unset(struct call *c, enum cluster_setting_id id);
 
@@ -50,6 +43,6 @@ bool cluster_zone_arg(struct call *c, int i);
 /* An error reply for a result that is none: refused, nobody there to ask, or not known. */
 void cluster_reply_refusal(struct call *c, int st, const struct cluster_result *result);
 
-/* Whether keyspaces of MODE QUORUM may be made, and their feature switched on: the setting
- * quorum-keyspaces says so. Else replied. The call has looked at the cluster. */
+/* Whether keyspaces of MODE QUORUM may be made: the setting quorum-keyspaces says so. Else
+ * replied. The call has looked at the cluster. */
 bool cluster_quorum_allowed(struct call *c);

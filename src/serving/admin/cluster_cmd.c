@@ -204,16 +204,6 @@ static int setting_of(struct call *c)
     return id;
 }
 
-static void set_timeout_behind_feature(struct call *c, const struct cluster_result *result)
-{
-    if (result->st == ST_VERSION)
-        reply_error(c, "ERR election-timeout stays as it is: %s", result->why);
-    else if (result->st < 0 && result->st != ST_EXISTS) /* it is on by now */
-        cluster_reply_refusal(c, 0, result);
-    else
-        cluster_change_setting(c, CLUSTER_SETTING_ELECTION_TIMEOUT, call_arg(c, 3));
-}
-
 void cmd_cluster_set(struct call *c)
 {
     uint64_t value;
@@ -226,13 +216,7 @@ void cmd_cluster_set(struct call *c)
         reply_error(c, "ERR %s is %s", cluster_setting_name((enum cluster_setting_id)id), allowed);
         return;
     }
-    const struct cluster_command on = {.code = CLUSTER_FEATURE,
-                                       .feature = {.feature = WIRE_FEATURE_ELECTION_TIMEOUT}};
-    bool is_on = cluster_state_features(c->shard->view->state) >> on.feature.feature & 1;
-    if (id == CLUSTER_SETTING_ELECTION_TIMEOUT && value != TIMING_ELECTION_MS && !is_on)
-        cluster_change_judged(c, &on, set_timeout_behind_feature);
-    else
-        cluster_change_setting(c, (enum cluster_setting_id)id, call_arg(c, 3));
+    cluster_change_setting(c, (enum cluster_setting_id)id, call_arg(c, 3));
 }
 
 void cmd_cluster_unset(struct call *c)

@@ -16,7 +16,6 @@
 #include "cluster/state/cluster_seed.h"
 #include "cluster/status/cluster_outlook.h"
 #include "ring/slot.h"
-#include "wire/version.h"
 
 static bool is_wanted(const struct cluster_facts *f, unsigned place, bool named)
 {
@@ -234,45 +233,33 @@ static void renewed_over_survivor(struct call *c, const struct cluster_result *r
     reply_status(c, text);
 }
 
-static void renew(struct call *c)
+static void renew(struct call *c, const struct cluster_facts *f, int64_t from, int64_t to)
 {
-    int64_t from, to;
     BUFFER_AUTO struct buffer bytes = {0};
     struct cluster_places places = {0};
-    struct cluster_facts f = cluster_look_facts(c);
-    const struct ring_map *map = cluster_state_map(f.view->state);
-    if (!parse(c, f.view, &from, &to))
-        return;
-    struct candidates all = find_candidates(&f);
+    const struct ring_map *map = cluster_state_map(f->view->state);
+    struct candidates all = find_candidates(f);
     bool nobody = false, survivor = false;
     for (int64_t p = from; p <= to && places.count < CLUSTER_PLACES_MAX && !nobody; p++) {
-        if (!is_wanted(&f, (unsigned)p, from == to))
+        if (!is_wanted(f, (unsigned)p, from == to))
             continue;
         unsigned layer = slot_place_layer((unsigned)p, c->node->partitions);
         struct cluster_nodes nodes = choose(&all, ring_map_layer(map, layer)->replicas);
         nobody = nodes.count == 0;
-        survivor |= has_survivor(&f, (unsigned)p);
+        survivor |= has_survivor(f, (unsigned)p);
         cluster_places_add(&bytes, &places, (uint16_t)p, &nodes);
     }
     free(all.owned);
     places.bytes = buffer_slice(&bytes);
     struct cluster_command command = {
         .code = CLUSTER_RENEW,
-        .renew = {.epoch = cluster_state_epoch(f.view->state), .places = places}};
+        .renew = {.epoch = cluster_state_epoch(f->view->state), .places = places}};
     if (nobody)
         reply_error(c, "ERR no member that could take partitions is alive");
     else if (places.count == 0)
         reply_error(c, "ERR nothing of that is lost: CLUSTER STATUS says what is missing");
     else
         cluster_change(c, &command, survivor ? renewed_over_survivor : renewed);
-}
-
-static void renew_behind_feature(struct call *c, const struct cluster_result *result)
-{
-    if (result->st < 0 && result->st != ST_EXISTS)
-        cluster_reply_refusal(c, 0, result);
-    else
-        renew(c);
 }
 
 /* CLUSTER ACCEPTLOSS <partition | ALL> [FORCE] */
@@ -290,12 +277,8 @@ void cmd_cluster_acceptloss(struct call *c)
     if (!parse(c, view, &from, &to))
         return;
     struct cluster_facts f = cluster_look_facts(c);
-    struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_RENEW}};
-    if (!force)
-        list(c, &f, from, to);
-    else if (cluster_state_features(view->state) >> WIRE_FEATURE_RENEW & 1)
-        renew(c);
+    if (force)
+        renew(c, &f, from, to);
     else
-        cluster_change_judged(c, &command, renew_behind_feature);
+        list(c, &f, from, to);
 }

@@ -19,9 +19,6 @@
 #include "cluster/state/cluster_seed.h"
 #include "cluster/status/cluster_outlook.h"
 #include "ring/slot.h"
-#include "wire/version.h"
-
-#define FEATURE (UINT64_C(1) << WIRE_FEATURE_REBUILD)
 
 bool cluster_rebuild_is_forced(struct call *c)
 {
@@ -249,8 +246,6 @@ static void list(struct call *c, const struct cluster_view *view, const struct c
 
 /* --- FORCE --- */
 
-static void force(struct call *c);
-
 /* Returns the name of a lost node that may be alive, or NULL. */
 static const char *find_alive(const struct cluster_view *view, const struct cluster_lost *lost,
                               unsigned from)
@@ -286,51 +281,6 @@ static bool may_force(struct call *c, const struct cluster_view *view, struct re
     append_next(c, view, &r->lost, counts, &next);
     reply_error(c, "ERR nothing was changed: %s", (const char *)next.data);
     return false;
-}
-
-static void stepped(struct call *c, const struct cluster_result *result)
-{
-    if (result->st < 0 && result->st != ST_EXISTS) /* ST_EXISTS: the feature is already on */
-        cluster_reply_refusal(c, 0, result);
-    else if (cluster_state_epoch(c->shard->view->state) < result->epoch)
-        reply_error(c, "TRYAGAIN this node lags behind the cluster log: nothing was rebuilt");
-    else
-        force(c);
-}
-
-/* Builds the next command needed to switch the feature on. A dead node can't be upgraded, so the
- * log records that it supports the feature; if its older build returns, it finds the feature on and
- * exits. Returns false after an error reply if a live member needs an upgrade. */
-static bool feature_step(struct call *c, const struct cluster_view *view,
-                         const struct cluster_lost *lost, struct cluster_command *ret_command)
-{
-    unsigned count;
-    const struct cluster_member *members = cluster_state_members(view->state, &count);
-    struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_REBUILD}};
-    for (unsigned i = 0; i < count; i++) {
-        const struct cluster_member *m = &members[i];
-        const struct ring_member *at = ring_map_member(cluster_state_map(view->state), m->id);
-        if (m->features & FEATURE)
-            continue;
-        if (!cluster_lost_has(lost, m->id) &&
-            (at->state != RING_REMOVING || cluster_look_how(view, m->id) == CLUSTER_ALIVE)) {
-            reply_error(c, "ERR node %s does not know feature %u: upgrade it first", m->name,
-                        WIRE_FEATURE_REBUILD);
-            return false;
-        }
-        command = (struct cluster_command){.code = CLUSTER_UPDATE,
-                                           .update = {.node = m->id,
-                                                      .host = slice_str(at->host),
-                                                      .client_port = at->client_port,
-                                                      .peer_port = at->peer_port,
-                                                      .version_min = m->version_min,
-                                                      .version_max = m->version_max,
-                                                      .features = m->features | FEATURE,
-                                                      .birth = m->birth}};
-    }
-    *ret_command = command;
-    return true;
 }
 
 /* The result's storage is `bytes`. Places beyond CLUSTER_PLACES_MAX stay stalled, and the status
@@ -428,28 +378,16 @@ static void declared(struct call *c, int st, const struct cluster_result *result
         declare_batch(c, view, r);
 }
 
-static void force(struct call *c)
-{
-    struct cluster_command command;
-    struct rebuild r = {0};
-    const struct cluster_view *view = cluster_look(c);
-    if (view == NULL || !parse(c, view, &r) || !may_force(c, view, &r))
-        return;
-    put_voters_last(view, &r.lost);
-    if (cluster_state_features(view->state) & FEATURE)
-        declare_batch(c, view, &r);
-    else if (feature_step(c, view, &r.lost, &command))
-        cluster_change_judged(c, &command, stepped);
-}
-
 void cmd_cluster_rebuild(struct call *c)
 {
-    if (cluster_rebuild_is_forced(c)) {
-        force(c);
-        return;
-    }
     struct rebuild r = {0};
     const struct cluster_view *view = cluster_look(c);
-    if (view != NULL && parse(c, view, &r))
+    if (view == NULL || !parse(c, view, &r))
+        return;
+    if (!cluster_rebuild_is_forced(c)) {
         list(c, view, &r.lost);
+    } else if (may_force(c, view, &r)) {
+        put_voters_last(view, &r.lost);
+        declare_batch(c, view, &r);
+    }
 }

@@ -12,7 +12,6 @@
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "route/reach.h"
-#include "wire/version.h"
 
 #define FOLLOWS_MAX 3 /* REPLICAS up to this value may exceed the member count */
 
@@ -48,9 +47,8 @@ static struct keyspace_options options_of(struct call *c)
 static void history_in_cluster(struct call *c, const struct cluster_keyspace *k,
                                const struct keyspace_options *o)
 {
-    const struct cluster_state *s = c->shard->view->state;
-    if (o->history_s == 0 && !(cluster_state_features(s) >> WIRE_FEATURE_HISTORY & 1))
-        reply_ok(c); /* no history ever existed, and older members do not know the command */
+    if (cluster_state_is_quorum(c->shard->view->state, k->layer))
+        reply_error(c, QUORUM_HISTORY_TEXT);
     else if (keyspace_limit_fits(c, k->limit, o->history_s > 0) && cluster_changeable(c))
         c->front->group->relay->history(c, k, (uint32_t)o->history_s);
 }
@@ -97,18 +95,15 @@ static void set_atomic(struct call *c)
 
 static void atomic_behind_create(struct call *c, const struct cluster_result *result)
 {
-    cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_RESHARD, set_atomic);
+    set_atomic(c);
 }
 
-static void atomic_in_cluster(struct call *c, const struct cluster_keyspace *k, bool on)
+static void atomic_in_cluster(struct call *c, const struct cluster_keyspace *k)
 {
-    const struct cluster_state *s = c->shard->view->state;
-    if (cluster_state_is_quorum(s, k->layer))
+    if (cluster_state_is_quorum(c->shard->view->state, k->layer))
         reply_error(c, QUORUM_ATOMIC_TEXT);
-    else if (!on && !(cluster_state_features(s) >> WIRE_FEATURE_RESHARD & 1))
-        reply_ok(c); /* it was never set, and older members do not know the command */
     else
-        cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_RESHARD, set_atomic);
+        set_atomic(c);
 }
 
 static cluster_then_fn *behind_limit(const struct keyspace_options *o)
@@ -142,7 +137,7 @@ static void set_limit(struct call *c)
 
 static void limit_behind_create(struct call *c, const struct cluster_result *result)
 {
-    cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_MAXSIZE, set_limit);
+    set_limit(c);
 }
 
 static void limit_in_cluster(struct call *c, const struct cluster_keyspace *k,
@@ -152,15 +147,9 @@ static void limit_in_cluster(struct call *c, const struct cluster_keyspace *k,
     const struct size_limit limit = keyspace_limit_after(o, k->limit);
     if (cluster_state_is_quorum(s, k->layer))
         reply_error(c, QUORUM_MAXSIZE_TEXT);
-    else if (!keyspace_limit_fits(c, limit, k->history != 0) || !cluster_changeable(c) ||
-             !keyspace_limit_confirmed(c, k->place, o, k->limit))
-        return;
-    else if (cluster_state_features(s) >> WIRE_FEATURE_MAXSIZE & 1)
+    else if (keyspace_limit_fits(c, limit, k->history != 0) && cluster_changeable(c) &&
+             keyspace_limit_confirmed(c, k->place, o, k->limit))
         set_limit(c);
-    else if (limit.bytes != 0)
-        cluster_switch_on(c, UINT64_C(1) << WIRE_FEATURE_MAXSIZE, set_limit);
-    else
-        reply_ok(c); /* no limit ever existed, and older members do not know the command */
 }
 
 static struct cluster_command create_with_home(const struct call *c,
@@ -235,28 +224,13 @@ static struct cluster_command create_command(const struct call *c, const struct 
     return o->quorum ? quorum : command;
 }
 
-static void create(struct call *c, const struct keyspace_options *o)
+static void create_in_cluster(struct call *c, const struct keyspace_options *o)
 {
+    if (!keyspace_name_allowed(c) || !keyspace_limit_fits(c, o->limit, o->history_s > 0) ||
+        (o->quorum && !cluster_quorum_allowed(c)))
+        return;
     const struct cluster_command command = create_command(c, o);
     cluster_change(c, &command, o->limit.bytes != 0 ? limit_behind_create : behind_limit(o));
-}
-
-static bool needs_layer(const struct cluster_view *view, const struct keyspace_options *o)
-{
-    const struct ring_layer *first = ring_map_layer(cluster_state_map(view->state), 0);
-    return o->quorum || (o->replicas != 0 && o->replicas != first->replicas);
-}
-
-/* The features that must be on before the command's first change, as a bitmask. */
-static uint64_t features_needed(const struct call *c, const struct keyspace_options *o)
-{
-    uint64_t features = (uint64_t)o->siblings << WIRE_FEATURE_SIBLINGS |
-                        (uint64_t)(o->number != 0) << WIRE_FEATURE_NUMBERS;
-    if (c->command->does == DO_keyspace_alter)
-        return features;
-    return features | (uint64_t)o->one << WIRE_FEATURE_HOMES |
-           (uint64_t)o->quorum << WIRE_FEATURE_QUORUM |
-           (uint64_t)needs_layer(c->shard->view, o) << WIRE_FEATURE_LAYERS;
 }
 
 static void rehome_in_cluster(struct call *c, const struct cluster_view *view,
@@ -279,22 +253,14 @@ static void rehome_in_cluster(struct call *c, const struct cluster_view *view,
     }
 }
 
-static struct cluster_command renumber_command(const struct cluster_keyspace *k,
-                                               const struct keyspace_options *o)
-{
-    return (struct cluster_command){
-        .code = CLUSTER_NUMBER_ALTER,
-        .number_alter = {.keyspace = k->id, .epoch = k->epoch, .number = o->number},
-    };
-}
-
 static void renumber_in_cluster(struct call *c, const struct cluster_keyspace *k,
                                 const struct keyspace_options *o)
 {
-    const struct cluster_command command = renumber_command(k, o);
-    if (o->number == 0 && k->number == 0) /* older members may not know the command */
-        reply_ok(c);
-    else
+    const struct cluster_command command = {
+        .code = CLUSTER_NUMBER_ALTER,
+        .number_alter = {.keyspace = k->id, .epoch = k->epoch, .number = o->number},
+    };
+    if (keyspace_may_number(c, k->place))
         cluster_change(c, &command, NULL);
 }
 
@@ -317,7 +283,7 @@ static void alter_in_cluster(struct call *c, const struct cluster_view *view,
         return;
     }
     if (o->has_atomic) {
-        atomic_in_cluster(c, k, o->atomic);
+        atomic_in_cluster(c, k);
         return;
     }
     if (o->history_s >= 0) {
@@ -376,90 +342,6 @@ static void drop_in_cluster(struct call *c, const struct cluster_view *view)
     cluster_change_recorded(c, &command, &record);
 }
 
-static void create_or_alter(struct call *c)
-{
-    const struct keyspace_options o = options_of(c);
-    if (c->command->does == DO_keyspace_alter)
-        alter_in_cluster(c, c->shard->view, &o);
-    else
-        create(c, &o);
-}
-
-static bool try_on_copy(struct cluster_state *copy, const struct cluster_command *command,
-                        struct cluster_result *ret_result)
-{
-    BUFFER_AUTO struct buffer bytes = {0};
-    cluster_command_encode(&bytes, command);
-    cluster_state_apply(copy, buffer_slice(&bytes), ret_result);
-    return ret_result->st >= 0;
-}
-
-/* A feature can't be switched off again. So if the command needs one that is off, all steps are
- * first tried on a copy of the state. If one is refused, replies with that error and returns false.
- * `features` is a bitmask. */
-static bool is_worth_features(struct call *c, const struct cluster_view *view, uint64_t features,
-                              const struct cluster_command *command)
-{
-    BUFFER_AUTO struct buffer bytes = {0};
-    struct cluster_state *copy;
-    struct cluster_result result;
-    uint64_t off = features & ~cluster_state_features(view->state);
-    if (off == 0)
-        return true;
-    cluster_state_encode(&bytes, view->state);
-    CHECK(cluster_state_decode(buffer_slice(&bytes), &copy) == 0);
-    bool ok = true;
-    for (int n = CLUSTER_FEATURES_MAX - 1; ok && n >= 0; n--) {
-        const struct cluster_command on = {.code = CLUSTER_FEATURE,
-                                           .feature = {.feature = (uint8_t)n}};
-        ok = !(off >> n & 1) || try_on_copy(copy, &on, &result);
-    }
-    ok = ok && try_on_copy(copy, command, &result);
-    cluster_state_free(copy);
-    if (!ok)
-        cluster_reply_refusal(c, 0, &result);
-    return ok;
-}
-
-static bool may_create(struct call *c, const struct cluster_view *view,
-                       const struct keyspace_options *o)
-{
-    if (!keyspace_name_allowed(c) || !keyspace_limit_fits(c, o->limit, o->history_s > 0) ||
-        (o->quorum && !cluster_quorum_allowed(c)))
-        return false;
-    const struct cluster_command command = create_command(c, o);
-    return is_worth_features(c, view, features_needed(c, o), &command);
-}
-
-/* The checks that run before any feature is switched on. */
-static bool may_begin(struct call *c, const struct cluster_view *view,
-                      const struct keyspace_options *o)
-{
-    struct cluster_result result = {0};
-    if (o->history_s > 0)
-        result.st = cluster_feature_check(view->state, WIRE_FEATURE_HISTORY, &result);
-    if (o->atomic && result.st == 0)
-        result.st = cluster_feature_check(view->state, WIRE_FEATURE_RESHARD, &result);
-    if (o->limit.bytes != 0 && result.st == 0)
-        result.st = cluster_feature_check(view->state, WIRE_FEATURE_MAXSIZE, &result);
-    if (result.st != 0) {
-        cluster_reply_refusal(c, 0, &result);
-        return false;
-    }
-    if (c->command->does == DO_keyspace_create)
-        return may_create(c, view, o);
-    const struct cluster_keyspace *k = keyspace_find(c, view);
-    if (k != NULL && o->history_s >= 0 && cluster_state_is_quorum(view->state, k->layer)) {
-        reply_error(c, QUORUM_HISTORY_TEXT);
-        return false;
-    }
-    if (k == NULL || (o->numbered && !keyspace_may_number(c, k->place)))
-        return false;
-    const struct cluster_command command = renumber_command(k, o);
-    return o->number == 0 ||
-           is_worth_features(c, view, UINT64_C(1) << WIRE_FEATURE_NUMBERS, &command);
-}
-
 void keyspace_cluster_change(struct call *c)
 {
     struct keyspace_options o;
@@ -468,7 +350,10 @@ void keyspace_cluster_change(struct call *c)
         return;
     if (c->command->does == DO_keyspace_drop)
         drop_in_cluster(c, view);
-    else if (keyspace_options_take(c, &o) && may_begin(c, view, &o))
-        cluster_switch_on(c, features_needed(c, &o) & ~cluster_state_features(view->state),
-                          create_or_alter);
+    else if (!keyspace_options_take(c, &o))
+        return;
+    else if (c->command->does == DO_keyspace_alter)
+        alter_in_cluster(c, view, &o);
+    else
+        create_in_cluster(c, &o);
 }

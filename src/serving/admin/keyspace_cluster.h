@@ -1,6 +1,5 @@
 /* KEYSPACE CREATE, ALTER and DROP in a cluster. A change is a command to the cluster log, whose
- * answer ends the call. The features that it needs are switched on first, so that no older build
- * has to apply it. */
+ * answer ends the call. */
 #pragma once
 
 struct call;

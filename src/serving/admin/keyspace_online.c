@@ -7,7 +7,6 @@
 #include "cluster/state/cluster_reshard.h"
 #include "cluster/status/cluster_usage.h"
 #include "node/config.h"
-#include "wire/version.h"
 
 #define SPACE_TIMES 2 /* free space for each byte copied: the log and compactions need some too */
 
@@ -56,7 +55,6 @@ static bool has_space(struct call *c, const struct cluster_facts *facts,
     return true;
 }
 
-/* These checks precede the feature, which can't be switched off again. */
 static bool may_spread(struct call *c, const struct cluster_keyspace *k)
 {
     const struct cluster_facts facts = cluster_look_facts(c);
@@ -70,21 +68,12 @@ static bool may_spread(struct call *c, const struct cluster_keyspace *k)
     return false;
 }
 
-static void begin(struct call *c)
-{
-    const struct cluster_keyspace *k = keyspace_find(c, c->shard->view);
-    if (k == NULL)
-        return;
-    const struct cluster_command command = {.code = CLUSTER_RESHARD_BEGIN,
-                                            .reshard_begin = {k->id, k->epoch}};
-    cluster_change(c, &command, NULL);
-}
-
 void keyspace_online_begin(struct call *c, const struct cluster_keyspace *k)
 {
-    uint64_t off = ~cluster_state_features(c->shard->view->state);
+    const struct cluster_command command = {.code = CLUSTER_RESHARD_BEGIN,
+                                            .reshard_begin = {k->id, k->epoch}};
     if (may_spread(c, k))
-        cluster_switch_on(c, off & (UINT64_C(1) << WIRE_FEATURE_RESHARD), begin);
+        cluster_change(c, &command, NULL);
 }
 
 void keyspace_online_cancel(struct call *c, const struct cluster_keyspace *k)

@@ -58,20 +58,13 @@ static bool name_fits(struct call *c, enum topic_kind kind, struct slice name)
     return name.len <= longest;
 }
 
-/* Replies with an error and returns true if this node was removed, or a member lacks pub/sub. */
+/* Replies with an error and returns true if this node was removed. */
 static bool refused_in_cluster(struct call *c)
 {
-    struct front *f = c->front;
-    if (!f->clustered)
-        return false;
-    const char *older = f->group->relay->pubsub_older(f);
-    if (f->reach->view->removed)
+    bool removed = c->front->clustered && c->front->reach->view->removed;
+    if (removed)
         reply_error(c, "CLUSTERDOWN " REMOVED_TEXT);
-    else if (older != NULL)
-        reply_error(c, "ERR node %s runs a version without pub/sub: upgrade it first", older);
-    else
-        return false;
-    return true;
+    return removed;
 }
 
 /* Whether the new subscriptions are within the node's limits. If not, replies with an error. */

@@ -42,7 +42,6 @@
 #include "store/engine_merge.h"
 #include "store/engine_page.h"
 #include "types/head.h"
-#include "wire/version.h"
 
 #define KEYS_BATCH_ROWS     4096
 #define KEYS_MEMORY_PART    16 /* of the node's memory, for a reply that was not measured */
@@ -239,11 +238,6 @@ static bool has_home(const struct call *c)
     return c->front->clustered && c->front->homes[c->db] != SLOT_NO_HOME;
 }
 
-static bool has_home_cursors(const struct call *c)
-{
-    return has_home(c) && (c->front->reach->features >> WIRE_FEATURE_HOME_SCANS & 1);
-}
-
 static struct call_scan next_batch(const struct call *c, const struct gather *g)
 {
     unsigned partitions = c->node->partitions;
@@ -421,7 +415,7 @@ static void on_rows(struct call *c, int st, const struct call_rows *rows)
 {
     struct gather *g = gather_of(c);
     g->arrived = true;
-    if (g->scan && g->home != has_home_cursors(c)) { /* the layout has changed: start again */
+    if (g->scan && g->home != has_home(c)) { /* the layout has changed: start again */
         g->home = !g->home;
         g->has_key = g->met_dead = false;
         g->seek = g->cursor = g->partition = 0;
@@ -601,7 +595,7 @@ void cmd_scan(struct call *c)
     g->rows_left = options.rows;
     if (c->session->unrestricted) /* else each read is checked, or goes to the audit log */
         g->values_bytes = options.values_bytes;
-    g->home = has_home_cursors(c);
+    g->home = has_home(c);
     if (PLANTED(reroute_cursor_survives) && position.home && !g->home)
         position.partition =
             position.key_hash % c->node->partitions; /* as a spread cursor has it */

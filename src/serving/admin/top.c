@@ -16,7 +16,6 @@
 #include "command/stats/top_rows.h"
 #include "command/stats/top_sampler.h"
 #include "route/reach.h"
-#include "wire/version.h"
 
 #define PART_ROWS_MAX    256 /* of each kind */
 #define REPLY_ROWS_MAX   20
@@ -166,10 +165,9 @@ static void reply_nodes(struct call *c, const struct top_row *rows)
         const struct top_row *row = rows;
         while (row->kind != TOP_KINDS && (row->kind != TOP_NODES || row->node != m->id))
             row++;
-        const char *missing = m->features >> WIRE_FEATURE_TOP & 1 ? "no answer" : "older build";
         reply_map(c, 4);
         reply_field(c, "node", m->name);
-        reply_field(c, "state", row->kind == TOP_NODES ? "ok" : missing);
+        reply_field(c, "state", row->kind == TOP_NODES ? "ok" : "no answer");
         reply_rate(c, "per_s", row->amount);
         reply_field_int(c, "sampled_ms", (int64_t)row->detail);
     }

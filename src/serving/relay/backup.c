@@ -21,7 +21,6 @@
 #include "route/backup/backup_places.h"
 #include "route/backup/serve_backup.h"
 #include "route/reach.h"
-#include "wire/version.h"
 
 #define TRIES_US     60000000
 #define TRY_AGAIN_US 1000000
@@ -557,23 +556,13 @@ static void ask(struct begin *x, enum backup_step step)
 }
 
 /* Returns an error that rules out a backup and is not retried, or NULL. */
-static const char *obstacle(const struct begin *x, char text[BACKUP_WHY_BYTES])
+static const char *obstacle(struct begin *x)
 {
-    const struct reach *r = x->front->reach;
-    const struct cluster_state *state = r->view->state;
-    const struct ring_map *map = cluster_state_map(state);
-    unsigned count;
-    if (map == NULL)
+    const struct cluster_view *view = x->front->reach->view;
+    if (is_restoring(x, view))
+        return RESTORING;
+    if (cluster_state_map(view->state) == NULL)
         return "CLUSTERDOWN this node does not know its cluster yet";
-    const struct ring_member *members = ring_map_members(map, &count);
-    for (unsigned i = 0; i < count; i++) {
-        const struct cluster_member *m = cluster_state_member(state, members[i].id);
-        if (m == NULL || m->features >> WIRE_FEATURE_BACKUP & 1)
-            continue;
-        snprintf(text, BACKUP_WHY_BYTES,
-                 "ERR node %s runs a build without cluster backups: upgrade it first", m->name);
-        return text;
-    }
     return NULL;
 }
 
@@ -583,7 +572,6 @@ static void attempt(struct env_timer *timer)
 {
     struct begin *x = container_of(timer, struct begin, timer);
     struct front *f = x->front;
-    char text[BACKUP_WHY_BYTES];
     x->id = f->shard->env->ops->random(f->shard->env) >> 16 | 1;
     x->held_us = front_now_us(f);
     if (!reach_look(f)) {
@@ -593,7 +581,7 @@ static void attempt(struct env_timer *timer)
         shard_acquire(f->shard, &x->hold, shards == 64 ? UINT64_MAX : (UINT64_C(1) << shards) - 1);
         return;
     }
-    const char *why = is_restoring(x, f->reach->view) ? RESTORING : obstacle(x, text);
+    const char *why = obstacle(x);
     if (why != NULL) {
         fail(x, why);
         x->final = true;

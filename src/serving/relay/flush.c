@@ -38,9 +38,6 @@
  * proposer gives no stamp if it does not know the time: its clock disagrees with the others, or it
  * has not received theirs yet.
  *
- * Stamps also need WIRE_FEATURE_FLUSHES. Once that is on, no older build can join. So a FLUSHDB
- * switches it on only if the setting flush-stamps is yes, and all members support it.
- *
  * The cluster log flushes one keyspace or all. So a FLUSHALL that spares one (access/permit.h)
  * proposes a flush for each of the others in turn, and then closes them together.
  *
@@ -51,9 +48,9 @@
  *
  * KEYSPACE ... HISTORY takes the same steps, and sends MACHINE_HISTORY to the groups.
  *
- * So does BACKUP ENDSESSIONS: the cluster log switches on the required feature, or confirms that it
- * is on. Then each group ends its sessions (machine/requests.h). Keyspaces of MODE QUORUM take no
- * numbered requests. */
+ * So does BACKUP ENDSESSIONS. It changes nothing in the cluster log, and only needs a current view
+ * of the layers. Then each group ends its sessions (machine/requests.h). Keyspaces of MODE QUORUM
+ * take no numbered requests. */
 #include "relay/flush.h"
 
 #include <stdlib.h>
@@ -63,8 +60,6 @@
 #include "call/handlers.h"
 #include "cluster/driver/cluster.h"
 #include "cluster/driver/cluster_spread.h"
-#include "cluster/state/cluster_flushes.h"
-#include "cluster/state/cluster_setting.h"
 #include "command/access/flush_log.h"
 #include "command/access/permit.h"
 #include "command/pending.h"
@@ -78,7 +73,6 @@
 #define VIEW_WAIT_US 2000
 #define ROOM_WAIT_US 50000
 
-#define UNBEGUN_TEXT "TRYAGAIN the cluster log did not answer in time: nothing was flushed"
 #define UNKNOWN_TEXT \
     "UNCERTAIN the cluster log did not answer in time: the flush may or may not take effect"
 /* Once the flush is in the cluster log, no failure undoes it. */
@@ -101,9 +95,7 @@ struct flush {
     uint64_t before_ms;
     bool rehomes, history;        /* history: changes HISTORY, and flushes nothing */
     struct cluster_spread spread; /* only with `rehomes` or `history` */
-    /* The command to propose once its feature is on. Code 0: none. */
-    struct cluster_command then;
-    struct call *call; /* NULL: the client is gone */
+    struct call *call;            /* NULL: the client is gone */
     struct front *front;
     struct cluster_proposal proposal;
     bool proposed;          /* the cluster log has not answered yet, or `spread` has not ended */
@@ -311,36 +303,19 @@ static void flush_look(struct env_timer *timer)
         f->shard->env->ops->timer(f->shard->env, timer, front_now_us(f) + VIEW_WAIT_US);
 }
 
-/* Proposes x->then. `stamp` is false if the feature was refused because an older member has joined;
- * the flush then has no stamp. */
-static void begin_now(struct flush *x, bool stamp)
-{
-    struct cluster_command then = x->then;
-    if (!stamp) {
-        then = flush_command(then.quorum_flush.keyspace, then.quorum_flush.epoch, 0);
-        x->stamp = 0;
-    }
-    x->then.code = 0;
-    propose(x, &then);
-}
-
 static void on_decided(struct cluster_proposal *p, int st, const struct cluster_result *result)
 {
     struct flush *x = container_of(p, struct flush, proposal);
     x->proposed = false;
-    if (x->then.code == 0)
-        flush_log_decided(x->front->node, &x->request, st, result);
-    bool on = st == 0 && (result->st == 0 || result->st == ST_EXISTS); /* for a feature proposal */
+    flush_log_decided(x->front->node, &x->request, st, result);
     bool follows = x->spared != 0 && x->epoch != 0; /* an earlier keyspace was flushed */
-    bool flushed = x->spared != 0 && x->then.code == 0 && st == 0 &&
-                   (result->st == 0 || (follows && result->st == ST_NOTFOUND));
+    bool flushed =
+        x->spared != 0 && st == 0 && (result->st == 0 || (follows && result->st == ST_NOTFOUND));
     if (flushed && result->st == 0)
         x->epoch = result->epoch;
     if (flushed && propose_next(x))
         return;
-    if (x->then.code != 0 && st == 0 && (on || !(x->rehomes || x->history))) {
-        begin_now(x, on); /* even if the client is gone */
-    } else if (x->call == NULL) {
+    if (x->call == NULL) {
         flush_free(x);
     } else if (flushed) {
         flush_look(&x->timer);
@@ -355,7 +330,7 @@ static void on_decided(struct cluster_proposal *p, int st, const struct cluster_
     } else if (st != 0 && PLANTED(level_flush_undecided)) {
         flush_fail(x, UNCONFIRMED_TEXT);
     } else if (st != 0) {
-        flush_fail(x, x->then.code != 0 ? UNBEGUN_TEXT : UNKNOWN_TEXT);
+        flush_fail(x, UNKNOWN_TEXT);
     } else if (result->st != 0 && !(x->sessions && result->st == ST_EXISTS)) {
         reply_error(x->call, "%s %s", result->st == ST_AGAIN ? "TRYAGAIN" : "ERR", result->why);
         flush_end(x);
@@ -378,26 +353,6 @@ static struct flush *begin(struct call *c, const struct cluster_command *command
     return x;
 }
 
-/* Whether `dbs` includes a quorum keyspace, and flush stamps are on or may be switched on. */
-static bool has_stamp(const struct reach *r, uint64_t dbs)
-{
-    bool may = (r->features >> WIRE_FEATURE_FLUSHES & 1) != 0 &&
-               cluster_setting(r->view->state, CLUSTER_SETTING_FLUSH_STAMPS) != 0;
-    return (r->quorum & dbs) != 0 && (cluster_stamps_on(r->view->state) || may);
-}
-
-/* If the command needs the feature and that is off, it is switched on first. */
-static struct flush *begin_behind(struct call *c, uint8_t feature, bool needs,
-                                  const struct cluster_command *command)
-{
-    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {.feature = feature}};
-    if (!needs || (cluster_state_features(c->shard->view->state) >> feature & 1))
-        return begin(c, command);
-    struct flush *x = begin(c, &on);
-    x->then = *command;
-    return x;
-}
-
 static void flush(struct call *c, bool all)
 {
     const struct reach *r = c->front->reach;
@@ -413,10 +368,10 @@ static void flush(struct call *c, bool all)
             dbs |= UINT64_C(1) << db;
     session_touch_all(c->session, UINT64_C(1) << c->db);
     uint64_t stamp =
-        has_stamp(r, dbs) ? quorums_flush_stamp(c->shard->node->groups[c->shard->id]) : 0;
+        (r->quorum & dbs) != 0 ? quorums_flush_stamp(c->shard->node->groups[c->shard->id]) : 0;
     const struct cluster_command command = flush_command(keyspace, epoch, stamp);
     const struct flush_request request = flush_log_request(c, slice_str(all ? "*" : k->name));
-    struct flush *x = begin_behind(c, WIRE_FEATURE_FLUSHES, stamp != 0, &command);
+    struct flush *x = begin(c, &command);
     x->dbs = spared != 0 ? 1 : dbs;
     x->spared = spared;
     x->stamp = stamp;
@@ -428,11 +383,11 @@ void route_flush_rehome(struct call *c, const struct cluster_keyspace *k, uint16
     struct cluster_command command = {
         .code = CLUSTER_HOME_FLUSH,
         .home_flush = {.keyspace = k->id, .epoch = k->epoch, .home = home}};
-    if (home == k->home) /* needs no feature; the epoch guards against an old view */
+    if (home == k->home) /* the epoch guards against an old view */
         command = flush_command(k->id, k->epoch, 0);
     session_touch_all(c->session, UINT64_C(1) << k->place);
     const struct flush_request request = flush_log_request(c, slice_str(k->name));
-    struct flush *x = begin_behind(c, WIRE_FEATURE_HOMES, home != k->home, &command);
+    struct flush *x = begin(c, &command);
     x->dbs = UINT64_C(1) << k->place;
     x->rehomes = true;
     x->request = request;
@@ -443,12 +398,13 @@ void route_flush_history(struct call *c, const struct cluster_keyspace *k, uint3
     const struct cluster_command command = {
         .code = CLUSTER_HISTORY,
         .history = {.keyspace = k->id, .epoch = k->epoch, .seconds = seconds}};
-    struct flush *x = begin_behind(c, WIRE_FEATURE_HISTORY, true, &command);
+    struct flush *x = begin(c, &command);
     x->dbs = UINT64_C(1) << k->place;
     x->history = true;
 }
 
-/* BACKUP ENDSESSIONS */
+/* BACKUP ENDSESSIONS. The log refuses a feature that is on, and its answer has the current epoch.
+ */
 static void sessions(struct call *c)
 {
     int64_t before_ms;

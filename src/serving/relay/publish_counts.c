@@ -57,10 +57,8 @@ static struct counts *counts_get(struct session *s)
 {
     static const struct gather_ops gather_ops = {
         .send = counts_send, .reply = counts_reply, .end = counts_end};
-    static const struct survey_ops survey_ops = {.feature = WIRE_FEATURE_CENSUS,
-                                                 .mute = SURVEY_MUTE_PROBE,
-                                                 .take = on_answer,
-                                                 .done = on_done};
+    static const struct survey_ops survey_ops = {
+        .mute = SURVEY_MUTE_PROBE, .take = on_answer, .done = on_done};
     if (s->gather != NULL) {
         CHECK(s->gather->ops == &gather_ops);
         return container_of(s->gather, struct counts, gather);

@@ -394,7 +394,7 @@ static void events_bring(struct front *f)
     const struct settings *own = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     if (likely(own->notify_keyspace_events == 0) || f->cluster_events >= 0 || r->events_brought ||
         f->shard->id != 0 || r->view->removed || cluster_state_map(r->view->state) == NULL ||
-        pubsub_nodes_older(f) != NULL || r->view->trust != CLUSTER_CONFIRMED)
+        r->view->trust != CLUSTER_CONFIRMED)
         return;
     char letters[EVENT_CLASSES_TEXT_BYTES];
     BUFFER_AUTO struct buffer bytes = {0};
@@ -442,7 +442,6 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
         r = reach_create(f);
     cluster_view_unref(r->view);
     r->view = cluster_view_ref(view);
-    r->pubsub_view = NULL;
     r->clustered = clustered;
     if (!clustered) {
         f->layers = NULL;

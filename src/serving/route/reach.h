@@ -117,9 +117,7 @@ struct reach {
     struct buffer held; /* pubsub_idle.c's: the same, for those without subscribers */
     unsigned held_count;
     struct env_timer held_timer;
-    struct pubsub_backlog *backlog;         /* NULL: nothing waited yet */
-    const struct cluster_view *pubsub_view; /* the one looked at, and who lacks the feature in it */
-    const char *pubsub_older;
+    struct pubsub_backlog *backlog;     /* NULL: nothing waited yet */
     struct map64 *tracking_streams;     /* tracking_nodes.c's, by node; NULL: none */
     struct tracking_listener *listener; /* the same file's; NULL: none */
     struct map64 *surveys;              /* struct survey, by id: those that wait */

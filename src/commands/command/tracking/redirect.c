@@ -62,7 +62,6 @@ static void seek_next_member(const struct front *f, struct redirect_seek *seek)
     }
     seek->node = next->id;
     seek->next_us = 0;
-    seek->verdict = next->features >> REDIRECT_FEATURE & 1 ? REDIRECT_WAITING : REDIRECT_OLDER;
 }
 
 enum redirect_verdict redirect_seek(struct session *s, uint64_t receiver)

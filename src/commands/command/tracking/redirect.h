@@ -17,16 +17,12 @@
 #pragma once
 
 #include "command/session_state.h"
-#include "wire/version.h"
-
-#define REDIRECT_FEATURE WIRE_FEATURE_REBUILD_LOG /* of the same release */
 
 enum redirect_verdict {
     REDIRECT_WAITING,
     REDIRECT_FOUND,
     REDIRECT_DENIED,
     REDIRECT_ABSENT, /* no other node has the client */
-    REDIRECT_OLDER,  /* its node lacks REDIRECT_FEATURE */
     REDIRECT_SILENT, /* its node did not answer within cluster-timeout */
 };
 

@@ -80,8 +80,6 @@ static void invalidate(struct tracking *g, const struct mail *change)
         if (tracker_hears(t, db)) {
             t->dbs |= db >= 0 ? UINT64_C(1) << db : UINT64_MAX;
             tracker_invalidate(t, key);
-        } else if (change->keyspace == NODE_SPACE_NONE) {
-            tracker_invalidate_all(t);
         }
     }
 }

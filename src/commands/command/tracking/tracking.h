@@ -37,7 +37,7 @@ void tracking_key_expired(struct front *f, const struct key *key);
 /* --- for route/nodes/tracking_nodes.h --- */
 
 /* Passes a change to this node's shards. `writer` is as in struct caller. `keyspace` is an
- * incarnation, or NODE_SPACE_NONE if an older leader has not sent it. */
+ * incarnation. */
 void tracking_announce(struct front *f, uint32_t keyspace, struct slice key, uint64_t writer);
 /* A change may have been lost: invalidates all that this node's clients have cached. */
 void tracking_doubt(struct front *f);

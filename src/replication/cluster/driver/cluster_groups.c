@@ -126,21 +126,6 @@ static bool knows(const struct shard *s, uint64_t node, enum wire_feature featur
     return m != NULL && (m->features >> feature & 1);
 }
 
-static bool compares(const struct shard *s, uint64_t node)
-{
-    return knows(s, node, WIRE_FEATURE_QUORUM_SCRUB);
-}
-
-static bool knows_auto(const struct shard *s, uint64_t node)
-{
-    return knows(s, node, WIRE_FEATURE_AUTO_TRANSFER);
-}
-
-static bool pulses(const struct shard *s, uint64_t node)
-{
-    return knows(s, node, WIRE_FEATURE_PULSE);
-}
-
 /* A member that was down at the switch has no fence, so an older build may have been started there.
  * The state has what the member knew before; gossip counts only if it is of the linked process.
  *
@@ -176,9 +161,6 @@ const struct groups_cluster cluster_of_groups = {
     .flushed = flushed,
     .outlived = outlived,
     .conflicts = conflicts,
-    .compares = compares,
-    .knows_auto = knows_auto,
-    .pulses = pulses,
     .fit = fit,
     .tell_backlog = cluster_heal_tell_backlog,
     .hands_over = cluster_heal_hands_over,

@@ -14,7 +14,6 @@
 #include "store/engine_install.h"
 #include "store/tier_damage.h"
 #include "wire/sizes_formats.h"
-#include "wire/version.h"
 
 #define BODY_BYTES 11
 #define STEP_US    500000   /* between two messages, handovers or proposals for a partition */
@@ -37,12 +36,6 @@ static struct ring_row row_of(const struct shard *s, unsigned place)
     else if (place < cluster_view_places(s->view) && cluster_view_row(s->view, place) != NULL)
         row = *cluster_view_row(s->view, place);
     return row;
-}
-
-static bool knows_repair(const struct shard *s, uint64_t node)
-{
-    const struct cluster_member *m = cluster_state_member(s->view->state, node);
-    return m != NULL && (m->features >> WIRE_FEATURE_REPAIR & 1);
 }
 
 static bool is_owner(const struct shard *s, unsigned place, uint64_t node)
@@ -119,8 +112,7 @@ void cluster_heal_heard(struct cluster *c, uint64_t from, struct slice body)
     struct node_heal *heal = &s->node->parts[place].heal;
     if (what == SIZES_FORMAT_DAMAGED || what == SIZES_FORMAT_BEHIND || what == SIZES_FORMAT_BACKLOG)
         note(s, place, from, what);
-    bool asks = what == SIZES_FORMAT_DAMAGED &&
-                (cluster_view_quorum(s->view, place) || !knows_repair(s, from));
+    bool asks = what == SIZES_FORMAT_DAMAGED && cluster_view_quorum(s->view, place);
     if ((asks || what == SIZES_FORMAT_REREAD) && is_owner(s, place, s->view->self)) {
         DAMAGE_SET(heal->asked_us, s->now_us);
         DAMAGE_SET(s->node->damage->used, true);
@@ -168,18 +160,12 @@ void cluster_heal_tell_backlog(const struct shard *s, unsigned place)
     tell(s, SIZES_FORMAT_BACKLOG, place, &row, row.epoch);
 }
 
-/* Whether the replica here is the one that the row names, and has received the partition's rows.
- * An older build must not leave a Raft group of two: the last member would stop syncing. */
+/* Whether this node has the quorum replica that the row names, with the partition's rows. */
 static bool takes_part(const struct shard *s, unsigned place, const struct ring_row *row)
 {
-    uint64_t own = ring_set_replica(&row->owners, s->view->self);
     struct quorum *q = quorums_find(s->node->groups[s->id], place);
-    const struct group *g = groups_find(s->node->groups[s->id], place);
-    if (q != NULL)
-        return quorum_id(q) == own && quorum_replica(q) != NULL &&
-               !replica_lacks(quorum_replica(q));
-    return g != NULL && group_leader_node(g) != 0 && raft_config_votes(group_config(g), own) &&
-           row->owners.count > 2;
+    return q != NULL && quorum_id(q) == ring_set_replica(&row->owners, s->view->self) &&
+           quorum_replica(q) != NULL && !replica_lacks(quorum_replica(q));
 }
 
 /* --- moves --- */
@@ -377,7 +363,7 @@ static void repair(struct cluster_shard *cs, struct group *g)
         first++;
     for (unsigned i = 0; i < row.owners.count; i++) {
         const struct ring_replica *r = &row.owners.list[(first + attempts + i) % row.owners.count];
-        if (may_be_whole(s, g, r->node) && knows_repair(s, r->node)) {
+        if (may_be_whole(s, g, r->node)) {
             group_repair_begin(g, r->id, r->node);
             return;
         }

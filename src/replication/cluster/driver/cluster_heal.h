@@ -14,8 +14,6 @@
  *      one begins only while it has all of its owners.
  *   3. Its rows are cleared, and the cluster log's leader adds the missing replica as always.
  *
- * Builds without WIRE_FEATURE_REPAIR heal Raft groups by the move too, so they get that answer.
- *
  * No move gives up the last whole copy. The cluster log's voters also hear of damage, so that
  * its leader plans no such move. One that has begun goes no further, and a damaged replica takes it
  * back, which frees the row for the moves that heal. A restart hides damage, so an owner that falls
@@ -26,8 +24,7 @@
  * A whole replica says BACKLOG while it has much to apply (group/group_backlog.h). Leader
  * balancing then skips it, but a leader that must hand over may still choose it.
  *
- * The messages are repeated. They are a MESSAGE_CLUSTER_SIZES of a format that older builds
- * ignore:
+ * The messages are repeated. They are bodies of MESSAGE_CLUSTER_SIZES:
  *
  *   u8 2 DAMAGED, 3 SOUND, 5 BEHIND, 7 BACKLOG | u16 place | u64 epoch of its row; little endian
  *   u8 8 REREAD                                | the same

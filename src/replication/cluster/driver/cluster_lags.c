@@ -245,7 +245,7 @@ void cluster_lags_heard(const struct cluster *c, uint64_t from, struct slice *in
     unsigned lacks_count, kept_count;
     if (!take_rows(inout_body, ROW_BYTES, &lacks_count, &lacks) ||
         !take_rows(inout_body, ROW_BYTES, &kept_count, &kept)) {
-        inout_body->len = 0; /* older builds don't send these rows */
+        inout_body->len = 0; /* malformed */
         return;
     }
     for (unsigned i = 0; i < lacks_count; i++, lacks += ROW_BYTES)

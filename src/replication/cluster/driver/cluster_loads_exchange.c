@@ -6,7 +6,7 @@
  *   | other members' hostnames, each: u8 254 | u64 node | u64 0 | u32 0 | u32 length | name
  *
  * The last three have records of one shape, and each reader skips those of other kinds.
- * Newer builds may send more values. Older builds send fewer, or nothing. */
+ * A release may add values at the end, so n may differ between nodes. */
 #include "base/bytes.h"
 #include "base/codec.h"
 #include "cluster/driver/cluster_inner.h"
@@ -14,7 +14,6 @@
 #include "node/flush_events.h"
 #include "node/metrics.h"
 #include "node/refused.h"
-#include "wire/version.h"
 
 #define TELL_US       5000000
 #define HOSTNAME_TAG  254
@@ -122,8 +121,6 @@ void cluster_loads_limit(struct cluster *c, const struct cluster_state *state)
     uint64_t smallest = metrics_read(&large->machine_bytes);
     for (unsigned i = 0; i < count; i++) {
         const struct node_load *load = place_of(c, members[i].id);
-        if (!(members[i].features >> WIRE_FEATURE_BUSY & 1))
-            least = 0;
         if (load == NULL || load->node != members[i].id)
             continue;
         least = lower(least, load->values[NODE_LOAD_memory_bytes]);
@@ -133,7 +130,6 @@ void cluster_loads_limit(struct cluster *c, const struct cluster_state *state)
     set(&large->default_bytes, large_default_bytes(least));
 }
 
-/* Older builds send no hostname. */
 static void hostname_heard(struct cluster *c, uint64_t from, struct slice rest)
 {
     if (rest.len > 0 && rest.len > rest.data[0] && from != c->options.self)

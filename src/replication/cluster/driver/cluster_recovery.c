@@ -8,7 +8,6 @@
 #include "cluster/view/cluster_look.h"
 #include "group/group_copy.h"
 #include "group/quorums.h"
-#include "wire/version.h"
 
 #define TELL_US   1000000
 #define HEALED_MS 600000 /* for which a healed partition is reported */
@@ -92,7 +91,7 @@ static void note_stall(const struct cluster_facts *f, const struct shard *s, con
 static enum recovery_kind outlook(const struct cluster_facts *f, const struct shard *s,
                                   unsigned place, uint64_t *ret_other, uint64_t *ret_only)
 {
-    uint64_t epoch, up = 0, down = 0, absent = 0, donor = 0;
+    uint64_t epoch, up = 0, down = 0, absent = 0;
     const struct ring_row *row = cluster_view_row(f->view, place);
     const struct ring_set *owners = row != NULL ? &row->owners : NULL;
     if (place == s->node->partitions)
@@ -108,14 +107,13 @@ static enum recovery_kind outlook(const struct cluster_facts *f, const struct sh
         if (cluster_acks(f, node))
             *ret_only = up == 0 ? node : 0;
         *(cluster_acks(f, node) ? &up : &down) = node;
-        donor = up == node && (m->features >> WIRE_FEATURE_REPAIR & 1) != 0 ? node : donor;
     }
     bool quorum = cluster_view_quorum(f->view, place);
-    *ret_other = up == 0 ? down : quorum ? absent : donor == 0 ? up : 0;
+    *ret_other = up == 0 ? down : quorum ? absent : 0;
     if (up == 0)
         return down == 0 ? RECOVERY_NO_COPY : RECOVERY_LAST_COPY;
     if (*ret_other != 0)
-        return quorum ? RECOVERY_WAITS : RECOVERY_OLD_BUILD;
+        return RECOVERY_WAITS;
     struct group_status status = {0};
     const struct group *g = groups_find(s->node->groups[s->id], place);
     if (g != NULL)

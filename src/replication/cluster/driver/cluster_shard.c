@@ -158,8 +158,7 @@ void cluster_shard_view(struct cluster_shard *cs, struct cluster_view *view)
         obey_settings(s, view->state);
     if (s->id == 0 && old != NULL && cluster_state_id(old->state) != 0)
         warn_fragile(old->state, view->state);
-    groups_set_timeout(s->node->groups[s->id], view->election_ms,
-                       cluster_state_features(view->state) >> WIRE_FEATURE_ELECTION_TIMEOUT & 1);
+    groups_set_timeout(s->node->groups[s->id], view->election_ms);
     groups_set_epoch(s->node->groups[s->id], cluster_state_epoch(view->state));
     cluster_view_unref(old);
 }

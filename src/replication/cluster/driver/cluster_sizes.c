@@ -495,17 +495,6 @@ static void late_heard(const struct cluster *c, uint64_t from, const uint8_t *at
     leader_heard(node, from, p);
 }
 
-/* The leader of these partitions is of an earlier version, which does not tell who is late, nor
- * that somebody has caught up. So nothing is known of it any more. */
-static void late_untold(const struct node *node, const uint8_t *sizes, unsigned count)
-{
-    for (unsigned i = 0; i < count; i++) {
-        unsigned p = bytes_get_u16(sizes + i * (2 + 8));
-        if (p < node->places && !get(&node->parts[p].led))
-            set(&node->parts[p].late, 0);
-    }
-}
-
 static bool is_member(struct cluster *c, uint64_t node)
 {
     return cluster_state_member(cluster_newest(c), node) != NULL;
@@ -520,7 +509,11 @@ static void on_partitions(struct cluster *c, uint64_t from, struct slice body)
         return;
     body = slice_make(body.data + 1, body.len - 1);
     if (!take_rows(&body, 2 + 8, &size_count, &sizes) ||
-        !take_rows(&body, 2 + 3 * 8, &move_count, &moves))
+        !take_rows(&body, 2 + 3 * 8, &move_count, &moves) ||
+        !take_rows(&body, SCRUB_BYTES, &scrub_count, &scrubs) ||
+        !take_rows(&body, 2, &wanted_count, &wanted) ||
+        !take_rows(&body, 2, &leaderless_count, &leaderless) ||
+        !take_rows(&body, 4, &late_count, &late))
         return;
     for (unsigned i = 0; i < size_count; i++) {
         unsigned p = bytes_get_u16(sizes + i * (2 + 8));
@@ -538,21 +531,12 @@ static void on_partitions(struct cluster *c, uint64_t from, struct slice body)
             s.sent <= s.total && s.bytes_per_s < SIZE_MAX_BYTES)
             set_move(&node->parts[p], &s, c->shard->now_us);
     }
-    if (!take_rows(&body, SCRUB_BYTES, &scrub_count, &scrubs) ||
-        !take_rows(&body, 2, &wanted_count, &wanted))
-        return; /* an earlier version does not tell these */
     for (unsigned i = 0; i < scrub_count; i++)
         scrub_heard(c, scrubs + i * SCRUB_BYTES);
     for (unsigned i = 0; i < wanted_count; i++)
         wanted_heard(c, bytes_get_u16(wanted + i * 2));
-    if (!take_rows(&body, 2, &leaderless_count, &leaderless))
-        return; /* nor these */
     for (unsigned i = 0; i < leaderless_count; i++)
         leaderless_heard(c, from, bytes_get_u16(leaderless + i * 2));
-    if (!take_rows(&body, 4, &late_count, &late)) {
-        late_untold(node, sizes, size_count);
-        return;
-    }
     for (unsigned i = 0; i < late_count; i++)
         late_heard(c, from, late + i * 4);
     cluster_lags_heard(c, from, &body);

@@ -6,7 +6,6 @@
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/state/cluster_setting.h"
 #include "wire/sizes_formats.h"
-#include "wire/version.h"
 
 enum { BODY_BYTES = 10 };
 enum { ECHO = 1, BLAMES = 2, BUSY = 4, STALLS = 8 };
@@ -130,10 +129,7 @@ void cluster_slow_heard(struct cluster *c, uint64_t from, struct slice body)
 static bool rule_applies(const struct cluster_state *state)
 {
     unsigned count;
-    const struct cluster_member *members = cluster_state_members(state, &count);
-    for (unsigned i = 0; i < count; i++)
-        if (!(members[i].features >> WIRE_FEATURE_SLOW & 1) && !PLANTED(slow_beside_old_build))
-            return false;
+    cluster_state_members(state, &count);
     /* One of two is no majority. */
     return count > 2 && cluster_setting(state, CLUSTER_SETTING_SLOW_NODE_YIELDS) != 0;
 }

@@ -13,11 +13,10 @@
  *   5. A node that a majority of the members blames is slow, until five minutes after that ends. It
  *      says so in gossip, and gives up its leaderships (cluster_lead.c).
  *
- * Only one member is slow at a time; if two begin at once, the lower id stays. None is while a
- * member lacks WIRE_FEATURE_SLOW, since that one would hand the leaderships back. Nothing is
+ * Only one member is slow at a time; if two begin at once, the lower id stays. Nothing is
  * stored, and safety depends on none of this.
  *
- * Both messages are a MESSAGE_CLUSTER_SIZES of a format that older builds ignore, little endian:
+ * Both messages are bodies of MESSAGE_CLUSTER_SIZES, little endian:
  *
  *   u8 format 16 | u8 flags: 1 echo, 2 blames, 4 busy, 8 stalls
  *   | u64 the prober's monotonic time in us */

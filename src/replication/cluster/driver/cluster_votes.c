@@ -1,7 +1,7 @@
 /* The state names the cluster log's voters, but only the log's leader knows whose votes work. It
  * reports the idle ones to all members: those of live nodes whose replicas are still learners, do
  * not answer, or lack entries. It does so at each change, and each second while there are any.
- * A report expires, since the next leader may be an older build, which sends and reads none.
+ * A report expires, since the one that takes it back may be lost, or its leader may be gone.
  *
  * A body of MESSAGE_CLUSTER_SIZES, little endian:
  *

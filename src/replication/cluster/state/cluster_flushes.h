@@ -10,8 +10,8 @@
  *
  * An old incarnation's number identifies its keyspace. Once WIRE_FEATURE_FLUSHES is on, the ids of
  * a quorum keyspace are congruent to its place, modulo CLUSTER_KEYSPACES_MAX. So a node may miss
- * any number of flushes. All quorum keyspaces together can be flushed 67 million times: once a
- * second for two years. */
+ * any number of flushes. All quorum keyspaces together can be flushed 33 million times: once a
+ * second for a year. */
 #pragma once
 
 #include "cluster/state/cluster_state.h"

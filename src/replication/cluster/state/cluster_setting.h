@@ -35,8 +35,7 @@
     X(QUORUM_KEYSPACES, "quorum-keyspaces", SWITCH, 1, 0, 1,                                       \
       "whether keyspaces of MODE QUORUM may be created; existing ones stay")                       \
     X(FLUSH_STAMPS, "flush-stamps", SWITCH, 0, 0, 1,                                               \
-      "whether a cut-off node keeps the quorum writes that it accepts long after a FLUSHDB or "    \
-      "FLUSHALL that it missed. With yes, the next such flush switches feature 20 on for good")    \
+      "has no effect: flushes of quorum keyspaces have a stamp with either value")                 \
     X(NOTIFY_KEYSPACE_EVENTS, "notify-keyspace-events", EVENTS, 0, 0, UINT32_MAX,                  \
       "which keyspace notifications are published; not set: each node's own setting applies")      \
     X(ELECTION_TIMEOUT, "election-timeout", TIMEOUT, TIMING_ELECTION_MS, TIMING_ELECTION_MS,       \

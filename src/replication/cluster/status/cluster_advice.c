@@ -495,10 +495,6 @@ static void steps_recovery(const struct cluster_facts *f, struct cluster_health 
                      "then: no node has a "
                      "whole copy of rows that are damaged on node %s",
                      name);
-        else if (n->kind == RECOVERY_OLD_BUILD)
-            add_step(h, n->other,
-                     "upgrade node %s: its release can't send the rows that heal node %s",
-                     cluster_look_name(f->view, n->other), name);
         else if (n->kind == RECOVERY_NO_ROOM)
             add_step(h, n->node,
                      "free disk space on node %s for a second copy of a partition%s: "

@@ -16,7 +16,6 @@ static const struct {
     [RECOVERY_NO_COPY] = {"no_copy", "can't heal", ": no node has a whole copy"},
     [RECOVERY_LAST_COPY] = {"last_copy", "can't heal", " without the whole copy on node "},
     [RECOVERY_WAITS] = {"waits", "can't heal", " without node "},
-    [RECOVERY_OLD_BUILD] = {"old_build", "can't heal", " before the upgrade of node "},
     [RECOVERY_NO_ROOM] = {"no_room", "can't heal", ": it could not store the copy"},
     [RECOVERY_HEALS] = {"heals", "is healing damaged rows of", ""},
     [RECOVERY_REPAIR] = {"repair", "copies whole rows of", ""},
@@ -60,7 +59,4 @@ void cluster_recovery_say(const struct cluster_view *view, const struct recovery
     if (n->still > 0)
         buffer_printf(out, "; no progress in %" PRIu64 " %s",
                       COUNTED(n->still, "partition", "partitions"));
-    if (n->delays > 0)
-        buffer_printf(out, "; writers of %" PRIu64 " %s are slowed",
-                      COUNTED(n->delays, "partition", "partitions"));
 }

@@ -311,7 +311,7 @@ static void put_recovery(const struct cluster_report *r, const struct recovery_l
         BUFFER_AUTO struct buffer text = {0};
         cluster_recovery_say(r->facts.view, n, &text);
         bool has_rates = n->kind == RECOVERY_OUTPACED;
-        put_map(r, has_rates ? 11 : 9);
+        put_map(r, has_rates ? 10 : 8);
         put_field(r, "kind", cluster_recovery_kind(n));
         put_field(r, "node", cluster_look_name(r->facts.view, n->node));
         put_field_int(r, "partitions", (int64_t)n->partitions);
@@ -319,7 +319,6 @@ static void put_recovery(const struct cluster_report *r, const struct recovery_l
         put_field_int(r, "bytes_total", has_rates ? 0 : (int64_t)n->total);
         put_field_int(r, "entries_behind", (int64_t)n->behind);
         put_field_int(r, "attempt", (int64_t)n->attempt);
-        put_field_int(r, "slowed", (int64_t)n->delays);
         if (has_rates) {
             put_field_int(r, "bytes_copied_per_s", (int64_t)n->sent);
             put_field_int(r, "bytes_written_per_s", (int64_t)n->total);

@@ -1,8 +1,8 @@
 /* How many keys and bytes a keyspace has in the whole cluster, for the status page.
  *
  * Each node counts what its own replicas hold, and tells the others with its load
- * (cluster_loads_exchange.c). Nothing is decided by these numbers. Older builds ignore them and
- * send none. Keyspaces without keys are left out. Little endian:
+ * (cluster_loads_exchange.c). Nothing is decided by these numbers. Keyspaces without keys are left
+ * out. Little endian:
  *
  *   u16 n | n x (u8 place | u8 estimated | u32 incarnation | u64 keys | u64 bytes) */
 #pragma once

@@ -466,7 +466,6 @@ static struct recovery_note all_copies(const struct page *p)
     for (unsigned i = 0; i < p->look.health.recovery.count; i++) {
         const struct recovery_note *n = &p->look.health.recovery.notes[i];
         all.partitions += recovery_is_copy(n) ? n->partitions : 0;
-        all.delays += n->delays;
         all.attempt = n->attempt > all.attempt ? n->attempt : all.attempt;
     }
     return all;
@@ -476,12 +475,6 @@ static void write_copies(struct page *p)
 {
     if (p->look.known)
         sample(p, all_copies(p).partitions, NULL);
-}
-
-static void write_copies_slowing(struct page *p)
-{
-    if (p->look.known)
-        sample(p, all_copies(p).delays, NULL);
 }
 
 static void write_copy_attempt(struct page *p)

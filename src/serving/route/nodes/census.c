@@ -96,8 +96,7 @@ static void reply_sums(struct call *c, struct slice parts, const char *missing)
 
 void census_numsub(struct call *c, enum topic_kind kind)
 {
-    static const struct survey_ops ops = {
-        .feature = WIRE_FEATURE_PUBSUB, .take = take_sums, .done = finish};
+    static const struct survey_ops ops = {.take = take_sums, .done = finish};
     BUFFER_AUTO struct buffer items = {0};
     struct census *x = census_create(c, &ops, (size_t)c->argc - 2, reply_sums);
     for (int i = 2; i < c->argc; i++) {
@@ -133,13 +132,9 @@ static bool take_part(struct survey *v, struct slice answer)
 
 void census_command(struct call *c, struct slice part, uint64_t client, census_then *then)
 {
-    static const struct survey_ops ops = {
-        .feature = WIRE_FEATURE_CENSUS, .take = take_part, .done = finish};
-    static const struct survey_ops top_ops = {.feature = WIRE_FEATURE_TOP,
-                                              .mute = SURVEY_MUTE_TELL,
-                                              .impatient = true,
-                                              .take = take_part,
-                                              .done = finish};
+    static const struct survey_ops ops = {.take = take_part, .done = finish};
+    static const struct survey_ops top_ops = {
+        .mute = SURVEY_MUTE_TELL, .impatient = true, .take = take_part, .done = finish};
     BUFFER_AUTO struct buffer items = {0};
     for (int i = 0; i < c->argc; i++) {
         if (items.len + 4 + call_arg(c, i).len > CENSUS_COMMAND_BYTES_MAX) {

@@ -2,8 +2,8 @@
  * (route/nodes/survey.h).
  *
  * PUBSUB NUMSUB always sums all nodes, because programs use it to count their peers. The other
- * questions serve `redis-mode standalone`, and need WIRE_FEATURE_CENSUS; TOP needs its own feature.
- * Rights are checked at the client's node only. census.c asks, and census_serve.c answers.
+ * questions serve `redis-mode standalone` and TOP. Rights are checked at the client's node only.
+ * census.c asks, and census_serve.c answers.
  *
  * Question and answer are bodies of the message `publish`, with their own format numbers:
  *

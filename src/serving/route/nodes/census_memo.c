@@ -57,10 +57,8 @@ static void on_done(struct survey *v)
 }
 
 /* The transaction holds locks meanwhile, so it does not wait again for a node that is silent. */
-static const struct survey_ops counts_ops = {
-    .feature = WIRE_FEATURE_PUBSUB, .mute = SURVEY_MUTE_TELL, .take = take, .done = on_done};
-static const struct survey_ops command_ops = {
-    .feature = WIRE_FEATURE_CENSUS, .mute = SURVEY_MUTE_TELL, .take = take, .done = on_done};
+static const struct survey_ops question_ops = {
+    .mute = SURVEY_MUTE_TELL, .take = take, .done = on_done};
 
 int census_memo_get(struct census_memo **memo, struct front *f, const struct census_query *query,
                     bool looks, struct slice *ret_answers)
@@ -87,7 +85,7 @@ int census_memo_get(struct census_memo **memo, struct front *f, const struct cen
         return ST_LIMIT;
     q = mem_zalloc(sizeof(*q));
     *q = (struct question){.memo = m, .st = ST_AGAIN};
-    survey_init(&q->survey, f, query->question == CENSUS_COMMAND ? &command_ops : &counts_ops);
+    survey_init(&q->survey, f, &question_ops);
     q->survey.node = query->node;
     map_put(m->questions, buffer_slice(&name), q);
     m->bytes += sizeof(*q) + name.len;

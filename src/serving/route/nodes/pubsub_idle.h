@@ -10,9 +10,7 @@
  * bodies of the message `publish`:
  *
  *   u8 format 4 | u16 shard that asks
- *   u8 format 5 | u8 0: there are none
- *
- * A build without these formats never answers, and gets every message without delay. */
+ *   u8 format 5 | u8 0: there are none */
 #pragma once
 
 #include <stdbool.h>

@@ -10,7 +10,6 @@
 #include "route/nodes/pubsub_idle.h"
 #include "route/reach.h"
 #include "wire/message.h"
-#include "wire/version.h"
 
 #define FORMAT       1
 #define RECORD_BYTES 9
@@ -30,23 +29,6 @@ static const struct ring_member *members_of(const struct reach *r, unsigned *ret
     const struct ring_map *map = cluster_state_map(r->view->state);
     *ret_count = 0;
     return map == NULL ? NULL : ring_map_members(map, ret_count);
-}
-
-const char *pubsub_nodes_older(struct front *f)
-{
-    struct reach *r = f->reach;
-    unsigned count;
-    if (likely(r->pubsub_view == r->view))
-        return r->pubsub_older;
-    r->pubsub_view = r->view;
-    r->pubsub_older = NULL;
-    const struct ring_member *members = members_of(r, &count);
-    for (unsigned i = 0; i < count && r->pubsub_older == NULL; i++) {
-        const struct cluster_member *m = cluster_state_member(r->view->state, members[i].id);
-        if (m != NULL && !(m->features >> WIRE_FEATURE_PUBSUB & 1))
-            r->pubsub_older = m->name;
-    }
-    return r->pubsub_older;
 }
 
 static const char *name_of(const struct reach *r, uint64_t node)
@@ -92,8 +74,6 @@ static void leave(struct front *f)
 
 void pubsub_nodes_add(struct front *f, uint8_t kind, struct slice channel, struct slice message)
 {
-    if (pubsub_nodes_older(f) != NULL) /* PUBLISH is refused earlier, but events get here */
-        return;
     struct buffer *body = &f->reach->published;
     size_t more = RECORD_BYTES + channel.len + message.len;
     if (body->len > 0 && body->len + more > BODY_BYTES_MAX)

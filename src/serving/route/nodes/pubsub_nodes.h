@@ -11,7 +11,7 @@
  * One connection's messages stay in order: they go from one shard over one link to one shard.
  * Nothing is sent twice; messages on a link that breaks are lost.
  *
- * `publish` is known to builds with WIRE_FEATURE_PUBSUB. Its body:
+ * The body of `publish`:
  *
  *   u8 format 1, then for each message
  *   u8 kind (enum topic_kind) | u32 length | channel | u32 length | message
@@ -39,5 +39,3 @@ void pubsub_nodes_take(struct front *f, uint64_t from, struct slice body);
  * Returns false and leaves *left unchanged if their queues are full. */
 bool pubsub_nodes_next(struct front *f, struct slice *left);
 uint64_t pubsub_nodes_count(struct slice messages); /* takes a body without its format byte */
-/* Returns the name of a member whose build lacks these messages, or NULL. */
-const char *pubsub_nodes_older(struct front *f);

@@ -79,8 +79,7 @@ static enum script_ask body_of(const struct call *c, struct buffer *out)
 static struct raft_message ask_make(struct survey *v, struct front *f, enum script_ask ask,
                                     struct slice body)
 {
-    static const struct survey_ops ops = {
-        .feature = WIRE_FEATURE_SCRIPTS, .mute = SURVEY_MUTE_TELL, .take = take, .done = finish};
+    static const struct survey_ops ops = {.mute = SURVEY_MUTE_TELL, .take = take, .done = finish};
     survey_init(v, f, &ops);
     return (struct raft_message){
         .code = MESSAGE_SCRIPT_ASK,

@@ -8,7 +8,7 @@
  * Not guaranteed: that a text is gone everywhere after SCRIPT FLUSH. A member that was unreachable
  * keeps its texts, and gives them to the others.
  *
- * The messages are known to builds with WIRE_FEATURE_SCRIPTS; others are not asked. Bodies:
+ * The bodies of the messages:
  *
  *   ask      SCRIPT_ASK_TEXT   a SHA-1, 40 bytes of hexadecimal   answer: u8 1 | text, or u8 0
  *            SCRIPT_ASK_KNOWN  any number of them                 u8 0 or 1 for each

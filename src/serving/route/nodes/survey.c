@@ -99,11 +99,7 @@ void survey_send(struct survey *v, const struct raft_message *question)
         if (link == 0 || (v->node != 0 && v->node != node) ||
             (v->client != 0 && !client_id_is_of(v->client, node)))
             continue;
-        const struct cluster_member *member = cluster_state_member(r->view->state, node);
-        if (member != NULL && (member->features >> v->ops->feature & 1))
-            ask(v, node, link, question);
-        else
-            v->missing = node;
+        ask(v, node, link, question);
     }
 }
 

@@ -14,7 +14,6 @@
 
 #include "base/buffer.h"
 #include "node/env.h"
-#include "wire/version.h"
 
 #define SURVEY_WAIT_US 1000000
 #define SURVEY_MUTE_US 10000000
@@ -30,7 +29,6 @@ enum survey_mute {
 
 struct survey;
 struct survey_ops {
-    enum wire_feature feature; /* members that lack it are not asked */
     enum survey_mute mute;
     bool impatient; /* the wait does not grow with election-timeout */
     /* Gets each member's answer at most once. Returns true if no more answers are needed. */
@@ -44,7 +42,7 @@ struct survey { /* embedded in the caller's state */
     uint64_t id;      /* for the question; answers bring it back */
     uint64_t client;  /* the caller may set a client id: then only that client's node is asked */
     uint64_t node;    /* or a node's id: then only that node is asked */
-    uint64_t missing; /* a connected member that is too old, or was awaited in vain; 0: none */
+    uint64_t missing; /* a connected member that was awaited in vain; 0: none */
     uint64_t due_us;
     struct buffer asked;
     struct env_timer timer;

@@ -11,7 +11,6 @@
 #include "node/timing.h"
 #include "route/reach.h"
 #include "wire/message.h"
-#include "wire/version.h"
 
 #define LINGER_US                                                                  \
     5000000 /* a listener outlives its last client so long, and a stream its polls \
@@ -251,7 +250,7 @@ static void poll_members(struct reach *r)
     for (unsigned i = 0; i < count; i++) {
         if (members[i].id == r->self)
             tracking_nodes_message(r->front, r->self, &m);
-        else if (members[i].features >> WIRE_FEATURE_TRACKING & 1)
+        else
             groups_tell(groups_of(r), members[i].id, &m);
     }
 }
@@ -309,8 +308,7 @@ void tracking_nodes_message(struct front *f, uint64_t from, const struct raft_me
     } else if (m->code == MESSAGE_TRACK_REPORT) {
         take_report(r, from, &m->track_report);
     } else if (follow_stream(r, from, change->shard, change->stream, change->sequence)) {
-        uint32_t keyspace = m->term != 0 ? (uint32_t)(m->term - 1) : NODE_SPACE_NONE;
-        tracking_announce(f, keyspace, change->key, change->writer);
+        tracking_announce(f, (uint32_t)(m->term - 1), change->key, change->writer);
     }
 }
 

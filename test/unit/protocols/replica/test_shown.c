@@ -107,7 +107,7 @@ static void test_lives_of_one_replica(void **state)
     dots_free(&seen);
 }
 
-/* The stamp evicts at most the oldest actor, and older builds can parse the encoding. */
+/* The stamp evicts at most the oldest actor, and the encoding parses as plain dots. */
 static void test_stamped(void **state)
 {
     for (unsigned count = 0; count <= SHOWN_ACTORS_MAX; count++) {

@@ -169,8 +169,8 @@ static void test_join(void **state)
     fake_sleep(client, 50000);
     buffer_append_u8(&client->out, 0);
     expect_begin((const char *)client->out.data, "+OK: the cluster has 4 members\r\n");
-    expect_in("JOIN 10.0.0.1:7421", "-ERR the node at 10.0.0.1:7421 is a member already: n3\r\n");
-    expect_in("JOIN localhost:7421", "-ERR the node at localhost:7421 is a member already: n3\r\n");
+    expect_in("JOIN 10.0.0.1:7421", "+OK: the cluster has 4 members\r\n");
+    expect_in("JOIN localhost:7421", "+OK: the cluster has 4 members\r\n");
     expect_in("JOIN 10.0.0.1:7420", "+OK: the cluster has 4 members\r\n");
     expect_in("JOIN 10.0.0.1 7421", "+OK: the cluster has 4 members\r\n");
     expect_in("ADD_BACKUP 10.0.0.1:7421", "+OK: the cluster has 4 members\r\n");
@@ -542,7 +542,7 @@ static bool disconnect_after(void **state, const struct stepped *command, unsign
 static void test_client_gone_at_each_step(void **state)
 {
     static const struct stepped commands[] = {
-        {"CLUSTER SET election-timeout 2s", "+OK", 2},
+        {"CLUSTER SET election-timeout 2s", "+OK", 1},
         {"JOIN 10.0.0.9:7411", "-ERR no node answers", 0},
         {"CLUSTER REMOVE n3", "-", 0},
     };
@@ -606,8 +606,8 @@ static void test_settings(void **state)
                 "$11\r\nleader-zone\r\n$0\r\n\r\n"
                 "$12\r\nbackup-pause\r\n$5\r\n100ms\r\n"
                 "$16\r\nslow-node-yields\r\n$3\r\nyes\r\n");
-    fake_expect(client, "CLUSTER SET move-rate-bytes 2MiB\r\n", "+OK\r\n"); /* a new unit */
-    assert_string_equal(cluster_state_setting(fake_state, "move-rate-bytes"), "2097152");
+    fake_expect(client, "CLUSTER SET move-rate-bytes 2MiB\r\n", "+OK\r\n");
+    assert_string_equal(cluster_state_setting(fake_state, "move-rate-bytes"), "2MiB");
 }
 
 /* Who does not want such keyspaces can forbid them, and the feature with them. */

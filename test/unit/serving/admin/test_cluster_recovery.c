@@ -36,14 +36,14 @@ static unsigned notes_at(uint64_t now_us)
 static void test_copies_are_summed(void **state)
 {
     TELL(N1, 0, RECOVERY_SNAPSHOT, N3, .partitions = 1, .first = 7, .sent = 1 << 20,
-         .total = 4 << 20, .attempt = 3, .delays = 1);
+         .total = 4 << 20, .attempt = 3);
     TELL(N2, 0, RECOVERY_SNAPSHOT, N3, .partitions = 99, .total = 2 << 20, .attempt = 1,
          .still = 2);
     TELL(N2, 1, RECOVERY_LOG, N3, .partitions = 1, .first = FAKE_PARTITIONS, .behind = 500);
     expect_in("CLUSTER STATUS", "$8\r\nrecovery\r\n*2\r\n");
     expect_in("CLUSTER STATUS",
               "node n3 gets a snapshot of 100 partitions: 1.0 MiB of about 6.0 MiB, attempt 3; no "
-              "progress in 2 partitions; writers of 1 partition are slowed\r\n");
+              "progress in 2 partitions\r\n");
     expect_in("CLUSTER STATUS", "node n3 catches up with the cluster log: 500 entries behind\r\n");
     expect_in("CLUSTER STATUS", HEALTH_OK);
     TELL(N2, 0, .partitions = 0);
@@ -77,6 +77,7 @@ static void test_bad_reports(void **state)
     report.data[0]++; /* another format */
     hear(N2, buffer_slice(&report));
     TELL(N3, 0, RECOVERY_KINDS, N3, .partitions = 1);
+    TELL(N3, 1, RECOVERY_UNUSED, N3, .partitions = 1);
     expect_not("recovery");
     report.data[0]--;
     hear(N2, buffer_slice(&report));
@@ -107,8 +108,6 @@ static void test_remedies(void **state)
     TELL(N2, 0, RECOVERY_NO_COPY, N2, .partitions = 1);
     TELL(N3, 0, RECOVERY_NO_COPY, N3, .partitions = 1);
     assert_int_equal(count_of(ask_text("CLUSTER STATUS"), "restore a backup"), 1);
-    TELL(N2, 0, RECOVERY_OLD_BUILD, N2, N3, .partitions = 1);
-    expect_in("CLUSTER STATUS", "upgrade node n3: ");
     TELL(N2, 0, RECOVERY_NO_ROOM, N2, .partitions = 1);
     expect_in("CLUSTER STATUS", "on node n2 for a second copy of a partition, or replace the node");
     fake_reach[2] = CLUSTER_DEAD;

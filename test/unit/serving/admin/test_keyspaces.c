@@ -132,16 +132,6 @@ static void test_quorum_keyspaces(void **state)
     fake_expect(client, "KEYSPACE DROP q\r\nKEYSPACE LIST\r\n", "+OK\r\n*1\r\n$1\r\n0\r\n");
 }
 
-/* Quorum keyspaces are refused while a member's build lacks them. */
-static void test_quorum_with_older_member(void **state)
-{
-    allow_quorum();
-    fake_features(wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_QUORUM));
-    fake_expect(client, "KEYSPACE CREATE q MODE quorum\r\nKEYSPACE LIST\r\n",
-                "-ERR node n1 does not know feature 12: upgrade it first\r\n*1\r\n$1\r\n0\r\n");
-    expect_in("CLUSTER STATUS", "$8\r\nfeatures\r\n*0\r\n"); /* no other feature was enabled */
-}
-
 /* A quorum keyspace's partitions are placed, and are not reported as leaderless. */
 static void test_quorum_has_no_leaders(void **state)
 {
@@ -350,7 +340,6 @@ int main(void)
         THREE(test_quorum_forbidden),
         THREE(test_quorum_owned),
         THREE(test_quorum_keyspaces),
-        THREE(test_quorum_with_older_member),
         THREE(test_quorum_has_no_leaders),
         THREE(test_quorum_lags),
         THREE(test_quorum_clock_behind),
