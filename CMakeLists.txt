@@ -205,13 +205,8 @@ if(TARGET torcd)
     target_link_libraries(torcd PRIVATE jemalloc)
   endif()
 endif()
-# For tests of upgrades, no user runs them: a build that does not know the newest feature, and builds of
-# the next protocol version and the one after it.
-add_executable(torcd-before-quorum src/bin/torcd.c src/common/wire/version.c)
-target_compile_definitions(torcd-before-quorum PRIVATE TORC_WIRE_BEFORE_QUORUM)
-set_target_properties(torcd-before-quorum PROPERTIES LINKER_LANGUAGE CXX)
-target_link_libraries(torcd-before-quorum PRIVATE torc_run build_name)
-foreach(version 2 3)
+# For tests of upgrades, no user runs them: builds of other protocol versions (src/common/wire/version.c).
+foreach(version 1 3 4)
   set(target torcd-v${version})
   add_executable(${target} src/bin/torcd.c src/common/wire/version.c)
   target_compile_definitions(${target} PRIVATE TORC_WIRE_VERSION=${version})
@@ -225,7 +220,7 @@ if(TARGET torc-sim)
   target_link_libraries(torc-sim PRIVATE torc_sim)
 endif()
 add_custom_target(suite_programs) # what test/suites run, besides unit tests
-add_dependencies(suite_programs programs torc-sim torcd-before-quorum torcd-v2 torcd-v3)
+add_dependencies(suite_programs programs torc-sim torcd-v1 torcd-v3 torcd-v4)
 
 # torc-sim-planted: the simulator with the planted bugs, without a second build. Only the sources that
 # have a bug are compiled again; the linker takes these objects instead of those in the libraries.

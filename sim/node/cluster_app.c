@@ -313,7 +313,7 @@ static int host_start(struct process *p)
         .commit_on_sync = h->sim->sync_always,
         .actor = process_identity(p)->actor,
         .upgraded = process_identity(p)->upgraded,
-        .fenced = process_identity(p)->fenced,
+        .unfinished = process_identity(p)->unfinished,
         .field_ttls = process_identity(p)->field_ttls,
         .hash_seed = 5,
         .hlc_floor = process_identity(p)->clock_max == 0 ? 1 : process_identity(p)->clock_max,

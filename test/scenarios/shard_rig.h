@@ -32,7 +32,7 @@ static inline int shard_rig_start(struct shard_rig *on, struct process *p, unsig
         .partitions = (uint16_t)partitions,
         .durable = true,
         .upgraded = process_identity(p)->upgraded,
-        .fenced = process_identity(p)->fenced,
+        .unfinished = process_identity(p)->unfinished,
         .field_ttls = process_identity(p)->field_ttls,
         .actor = process_identity(p)->actor,
         .hash_seed = SHARD_RIG_SEED,

@@ -82,46 +82,11 @@ static void test_reopened_head_keeps_nothing(void **state)
     assert_int_equal(reused.request.number, 0);
 }
 
-static void on_applied(struct group_proposal *p, int st, struct slice result)
-{
-    assert_int_equal(st, 0);
-}
-
-static void expect_fenced_by(struct machine_head head, bool fenced)
-{
-    BUFFER_AUTO struct buffer bytes = {0};
-    struct group_proposal proposal = {.done = on_applied};
-    rig_start(&rig, 7, 3, 3);
-    rig_leaders(&rig);
-    unsigned leader = leader_of(&rig, 0);
-    head.version = 2;
-    machine_write_head(&bytes, &head);
-    struct group *g = groups_find(host_of(&rig, leader)->on.groups, 0);
-    assert_int_equal(group_propose(g, &proposal, buffer_slice(&bytes)), 0);
-    process_ready(rig.p[leader]);
-    rig_run(&rig, 100000);
-    for (unsigned node = 1; node <= 3; node++) {
-        assert_true(process_identity(rig.p[node])->upgraded);
-        assert_int_equal(process_identity(rig.p[node])->fenced, fenced);
-    }
-    rig_end(&rig);
-}
-
-/* A partition may be ahead of its node's view, in which no feature is on here. */
-static void test_entries_fence_the_directory(void **state)
-{
-    expect_fenced_by((struct machine_head){.op = MACHINE_ROWS}, false);
-    expect_fenced_by((struct machine_head){.op = MACHINE_ROWS, .large = true}, true);
-    expect_fenced_by((struct machine_head){.op = MACHINE_FILL}, true);
-    expect_fenced_by((struct machine_head){.op = MACHINE_UNSEAL}, true);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_reopened_head_keeps_nothing),
         cmocka_unit_test(test_together),
-        cmocka_unit_test(test_entries_fence_the_directory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

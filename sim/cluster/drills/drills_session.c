@@ -238,7 +238,7 @@ void drills_full_token(struct drill *d)
 }
 
 /* A stamp in a token delays or refuses the writes of its own connection, and moves no clock. A
- * token without a stamp, as older builds give out, is valid. */
+ * token without a stamp, as older builds gave out, is valid. */
 void drills_forged_token(struct drill *d)
 {
     drill_expect(forge(d, 0), "AT one SET @k 1", "OK");

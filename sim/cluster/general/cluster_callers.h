@@ -36,7 +36,7 @@ struct cluster_callers;
  * keyspace 0, so that money goes from the one into the other. */
 struct cluster_callers *cluster_callers_new(struct cluster_sim *s, unsigned alone, bool apart);
 void cluster_callers_free(struct cluster_callers *c);
-/* The command that creates that keyspace; WIRE_FEATURE_LAYERS must be on. */
+/* The command that creates that keyspace. */
 struct cluster_command cluster_callers_create_space(const struct cluster_callers *c,
                                                     unsigned replicas);
 /* They are few, beside clients of other keyspaces, which their flushes leave alone. */

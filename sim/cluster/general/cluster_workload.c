@@ -32,7 +32,6 @@
 #include "sim/node/cluster_damage.h"
 #include "sim/node/cluster_hang.h"
 #include "sim/world/kv_machine.h"
-#include "wire/version.h"
 
 #define NODES      7
 #define PARTITIONS 8
@@ -216,10 +215,7 @@ static void change_space(struct run *r)
     unsigned least = r->sim.sync_always ? 1 : 2;
     unsigned replicas = least + (unsigned)prng_below(&r->apart_random, 4 - least);
     struct cluster_command c;
-    if (!(cluster_state_features(s) >> WIRE_FEATURE_LAYERS & 1)) {
-        c = (struct cluster_command){.code = CLUSTER_FEATURE,
-                                     .feature = {.feature = WIRE_FEATURE_LAYERS}};
-    } else if (k == NULL) {
+    if (k == NULL) {
         if (r->damage.node != 0)
             return; /* as below */
         r->altered_us = world_now_us(r->sim.world);
@@ -262,20 +258,14 @@ static bool is_timed(const struct world *w)
     return world_seed(w) % 8 == 7;
 }
 
-/* As CLUSTER SET does it: first the feature, then the value. */
 static void change_timeout(struct run *r)
 {
     static const char *const values[] = {"300ms", "450ms", "1s", "2s"};
-    struct cluster_command c = {.code = CLUSTER_FEATURE,
-                                .feature = {.feature = WIRE_FEATURE_ELECTION_TIMEOUT}};
-    if (cluster_state_features(cluster_sim_newest(&r->sim)) >> WIRE_FEATURE_ELECTION_TIMEOUT & 1) {
-        const char *value = values[prng_below(&r->random, ARRAY_SIZE(values))];
-        c = (struct cluster_command){.code = CLUSTER_SET,
-                                     .set = {.name = slice_str("election-timeout"),
-                                             .present = 1,
-                                             .value = slice_str(value)}};
-        world_mark(r->sim.world, "election_timeout_set");
-    }
+    const char *value = values[prng_below(&r->random, ARRAY_SIZE(values))];
+    const struct cluster_command c = {
+        .code = CLUSTER_SET,
+        .set = {.name = slice_str("election-timeout"), .present = 1, .value = slice_str(value)}};
+    world_mark(r->sim.world, "election_timeout_set");
     give(r, &c);
 }
 

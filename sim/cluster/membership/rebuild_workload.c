@@ -27,7 +27,6 @@
 #include "sim/node/cluster_clearing.h"
 #include "sim/node/reshard_watch.h"
 #include "sim/world/faults.h"
-#include "wire/version.h"
 
 #define NODES      7
 #define PARTITIONS 8
@@ -156,19 +155,10 @@ static void give(struct run *r, const struct cluster_command *c)
     cluster_propose(h->shard, &r->order, buffer_slice(&bytes));
 }
 
-static bool has_feature(struct run *r, const struct cluster_state *s, enum wire_feature feature)
-{
-    if (cluster_state_features(s) >> feature & 1)
-        return true;
-    give(r, &(struct cluster_command){.code = CLUSTER_FEATURE, .feature = {.feature = feature}});
-    return false;
-}
-
 static bool is_formed(struct run *r, const struct cluster_state *s)
 {
     struct slice name = slice_str(CLUSTER_CALLERS_SPACE);
-    if (cluster_sim_unsettled(&r->sim, r->shape->members) != NULL ||
-        !has_feature(r, s, WIRE_FEATURE_REBUILD) || !has_feature(r, s, WIRE_FEATURE_LAYERS))
+    if (cluster_sim_unsettled(&r->sim, r->shape->members) != NULL)
         return false;
     if (r->shape->apart == 0 || cluster_state_keyspace(s, name) != NULL)
         return true;

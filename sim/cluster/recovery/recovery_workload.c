@@ -13,7 +13,6 @@
 #include "store/engine_install.h"
 #include "store/engine_limit.h"
 #include "store/engine_private.h"
-#include "wire/version.h"
 
 #define LOG_BYTES_MAX (1 << 20)
 #define SLOW_PER_S    16 /* writes of the home; a copy moves 64 values a second */
@@ -399,15 +398,6 @@ static void play_longest_log(struct run *r)
     recover(r);
 }
 
-/* One of the two sound nodes announces only what 43ac933f knows. */
-static void play_older(struct run *r)
-{
-    r->sim.unannounced[r->node[2]] = UINT64_MAX << (WIRE_FEATURE_LEASE_NOTES + 1);
-    process_die(r->sim.p[r->node[2]], PROCESS_STOP);
-    recover(r);
-    play_damage(r);
-}
-
 static const struct scene SCENES[] = {
     {"calm", play_calm, 3, 3, 0, false},
     {"short restart", play_restart, 3, 3, 0, false},
@@ -428,7 +418,6 @@ static const struct scene SCENES[] = {
     {"two nodes, one watermark, power cuts", play_watermark, 2, 2, 1, true},
     {"the row installed", play_installed, 3, 3, 1, false},
     {"the longest log damaged", play_longest_log, 3, 2, 1, false},
-    {"one of three damaged, an older member", play_older, 3, 3, 1, false},
 };
 
 /* --- scenes with moves --- */

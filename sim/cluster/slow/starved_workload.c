@@ -5,7 +5,6 @@
 #include "base/mem.h"
 #include "sim/cluster/slow/starver.h"
 #include "sim/cluster/slow/twins.h"
-#include "wire/version.h"
 
 #define PAUSE_MS   190
 #define RUN_MS     10
@@ -29,13 +28,6 @@ static void expect_verdicts(struct twin *t, unsigned nodes, const char *when)
                    nodes);
 }
 
-static void change_build(struct twin *t, bool older)
-{
-    process_die(t->sim.p[t->older], PROCESS_STOP);
-    t->sim.unannounced[t->older] = (uint64_t)older << WIRE_FEATURE_SLOW;
-    CHECK(process_start(t->sim.p[t->older]) == 0);
-}
-
 static void begin(struct twin *t)
 {
     struct starvers *s = t->ctx = mem_zalloc(sizeof(*s));
@@ -43,16 +35,10 @@ static void begin(struct twin *t)
     unsigned place = prng_below(&t->random, 2) == 0 ? t->place : t->sim.partitions;
     const struct cluster_host *leader = cluster_sim_leader(&t->sim, place);
     t->avoided = leader != NULL ? process_id(leader->p) : 1;
-    if (t->avoided == t->older)
-        t->avoided = t->older % t->nodes + 1;
     if (t->slow)
         starver_start(&s->first, &t->sim, t->avoided, PAUSE_MS, RUN_MS);
     else
         process_die(t->sim.p[t->avoided], PROCESS_KILL);
-    if (t->older != 0 && twin_wait_ms(t, VERDICT_MS)) {
-        expect_verdicts(t, 0, "before the upgrade");
-        change_build(t, false);
-    }
 }
 
 static void expect_no_leaderships(struct twin *t)
@@ -79,11 +65,6 @@ static void verify(struct twin *t)
         starver_start(&s->second, &t->sim, t->avoided % t->nodes + 1, PAUSE_MS, RUN_MS);
         twin_wait_ms(t, VERDICT_MS);
         expect_verdicts(t, 1u << t->avoided, "with two starved nodes");
-    }
-    if (t->older != 0) {
-        change_build(t, true);
-        twin_wait_ms(t, WATCH_MS);
-        expect_verdicts(t, 0, "after the rollback");
     }
 }
 

@@ -185,7 +185,7 @@ static void start_node(struct twin *t, unsigned node)
     struct cluster_sim *s = &t->sim;
     s->expect[node] = t->nodes;
     s->in[node] = s->join[node] = true;
-    s->unannounced[node] = node == t->older ? UINT64_MAX << (WIRE_FEATURE_MAXSIZE + 1) : 0;
+    s->unannounced[node] = node == t->older ? WIRE_BIT(WIRE_FEATURE_RELEASE) : 0;
     s->p[node] = process_new(&(struct process_options){.id = node,
                                                        .world = s->world,
                                                        .net = s->net,

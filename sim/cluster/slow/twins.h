@@ -3,7 +3,7 @@
  * after the fault, the requests that the other clients complete are counted for ten seconds.
  *
  * The seed modulo four selects the cluster: three replicas, five, two on three nodes, or three with
- * a member that announces only the features of 0.5.0. The seed also draws one, two or four shards.
+ * a member that lacks this release's bit. The seed also draws one, two or four shards.
  *
  * Each of the other clients alternates SET and GET in the keyspace "t", one request at a time. It
  * stays in one partition, so a partition that has lost its majority holds up only its own clients.
@@ -24,7 +24,7 @@ struct twin { /* one of the two runs */
     struct cluster_sim sim;
     bool slow; /* false: the party is dead */
     unsigned nodes, replicas;
-    unsigned older;     /* the node that acts as 0.5.0; 0: none */
+    unsigned older;     /* the node that lacks that bit; 0: none */
     unsigned place;     /* the partition of the first client */
     unsigned avoided;   /* set by the case: the other clients stay away from this node */
     struct prng random; /* for the case; it starts equal in both runs */

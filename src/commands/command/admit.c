@@ -7,6 +7,7 @@
 #include "call/handlers.h"
 #include "catalog/missing.h"
 #include "cluster/state/cluster_numbers.h"
+#include "cluster/view/cluster_gate.h"
 #include "command/abandoned.h"
 #include "command/access/audit.h"
 #include "command/access/permit.h"
@@ -201,6 +202,14 @@ enum verdict admit_command(struct session *s, struct request *q, struct call *c)
      */
     if (node_loading(s->front->node) && (!(cmd->flags & CMD_LOADING) || c->key_count > 0)) {
         reject(s, c, LOADING_TEXT);
+        return VERDICT_DONE;
+    }
+    if (s->front->gated && unconfirmed_is_gated(c)) {
+        char why[CLUSTER_REASON_BYTES];
+        if (gather_first(s) || (!unconfirmed_waited_out(s) && unconfirmed_waits(s, c)))
+            return VERDICT_PARKED;
+        cluster_gate_why(c->shard->view, why);
+        reject(s, c, "LOADING this node serves no data yet: %s", why);
         return VERDICT_DONE;
     }
     if (s->front->pause_until_us != 0 && pause_parks(s, c))

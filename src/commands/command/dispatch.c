@@ -531,7 +531,7 @@ static bool execute(struct session *s, struct request *q, bool loading)
     if (q->screened || !command_arity_ok(cmd, c.argc) || cmd->screened || !s->unrestricted ||
         s->multi != NULL || s->subscribed || __atomic_load_n(&s->abandoned, __ATOMIC_RELAXED) ||
         s->front->pause_until_us != 0 || loading || monitor_is_on(s->front) ||
-        s->front->trust == CLUSTER_STARTING) {
+        s->front->trust == CLUSTER_STARTING || s->front->gated) {
         if (!may_run(s, &c, output_start, admit_command(s, q, &c), &over)) {
             if (over)
                 blocking_free(s);

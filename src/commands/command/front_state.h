@@ -157,6 +157,7 @@ struct front {
      * the cluster log are reachable. 0: none are being missed. */
     uint64_t rights_since_us;
     uint8_t trust;        /* enum cluster_trust of the current view */
+    bool gated;           /* cluster_gate_closed() of that view */
     uint8_t audits;       /* bitmask of enum audit_class */
     struct user *nobody;  /* placeholder for sessions whose user was deleted */
     struct user *rescuer; /* the user for emergency-login, with all rights */

@@ -4,6 +4,7 @@
 
 #include "base/logger.h"
 #include "call/db_number.h"
+#include "cluster/view/cluster_gate.h"
 #include "command/cluster_call.h"
 #include "command/gather.h"
 #include "node/timing.h"
@@ -56,6 +57,20 @@ bool unconfirmed_waits(struct session *s, const struct call *c)
         s->unconfirmed_us = front_now_us(s->front);
     session_delay(s, POLL_US);
     return true;
+}
+
+bool unconfirmed_is_gated(const struct call *c)
+{
+    const struct command *cmd = c->command;
+    return depends_on_state(c) && !unconfirmed_logs_in(c) &&
+           (cmd->group != GROUP_CLUSTER || cmd->does == DO_cluster_set ||
+            strncmp(cmd->name, "keyspace|", strlen("keyspace|")) == 0);
+}
+
+bool unconfirmed_waited_out(const struct session *s)
+{
+    return s->unconfirmed_us != 0 &&
+           front_now_us(s->front) - s->unconfirmed_us >= timing_command_us(s->front->node);
 }
 
 uint64_t unconfirmed_take_due_us(struct session *s)
@@ -150,6 +165,7 @@ void unconfirmed_follow_view(struct front *f, const struct cluster_view *view)
 {
     bool provisional = f->trust != CLUSTER_CONFIRMED;
     f->trust = view->trust;
+    f->gated = cluster_gate_closed(view);
     if (!provisional)
         return;
     list_foreach (node, &f->sessions) {

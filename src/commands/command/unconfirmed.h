@@ -18,8 +18,13 @@ enum cluster_trust unconfirmed_trust(const struct front *f);
 
 /* Whether the command is AUTH, or a HELLO that may have that option. */
 bool unconfirmed_logs_in(const struct call *c);
-/* Call while front->trust is CLUSTER_STARTING. Returns true if the session was parked to retry. */
+/* Call while front->trust is CLUSTER_STARTING, or the command is gated. Returns true if the session
+ * was parked to retry. */
 bool unconfirmed_waits(struct session *s, const struct call *c);
+/* Whether the command is held while front->gated. Logins, status and changes of members are not. */
+bool unconfirmed_is_gated(const struct call *c);
+/* Whether the session has waited for cluster-timeout. Its later commands then don't wait again. */
+bool unconfirmed_waited_out(const struct session *s);
 /* Call once if session.unconfirmed_us is set. Returns the deadline of the commands that have
  * waited, as their wait counts towards cluster-timeout. Returns 0 if the wait ended a while ago. */
 uint64_t unconfirmed_take_due_us(struct session *s);

@@ -11,7 +11,6 @@
 #include "machine/machine_reshard.h"
 #include "machine/machine_writes.h"
 #include "machine/sweep_step.h"
-#include "node/fenced_row.h"
 
 /* The same, of what machine_each_need() has seen in this call. */
 static void next_seen(struct machine *m, const struct group *g, const struct machine_opened *o,
@@ -291,29 +290,6 @@ static void apply_bytes(struct group_machine *base, struct group_apply *apply, s
         machine_result_bad(out);
 }
 
-/* An older build would skip it, or take it for something else. */
-static bool is_newer(struct slice command)
-{
-    const uint8_t released = MACHINE_LIMITS | MACHINE_TTLS | MACHINE_REQUEST;
-    return command.len >= 4 &&
-           (command.data[1] > MACHINE_SESSIONS || (command.data[3] & ~released) != 0 ||
-            (machine_lock_is(command.data[1]) && machine_lock_has_types(command)));
-}
-
-static bool fences(struct slice command)
-{
-    return command.len >= 4 &&
-           (command.data[1] >= MACHINE_FILL || (command.data[3] & MACHINE_LARGE));
-}
-
-static bool row_fences(uint32_t keyspace, struct slice key, const struct record *record)
-{
-    struct machine_gate gate = {0};
-    if (keyspace == ROW_KEYSPACE_CLOSED && key.len == sizeof(uint16_t))
-        machine_gate_decode(record->value, &gate);
-    return gate.seals.len > 0 || fenced_row(keyspace, key, record);
-}
-
 /* --- the outside --- */
 
 int machine_create(struct shard *shard, struct machine **ret_machine)
@@ -322,9 +298,6 @@ int machine_create(struct shard *shard, struct machine **ret_machine)
     m->base = (struct group_machine){
         .prepare = prepare,
         .apply = apply_bytes,
-        .is_newer = is_newer,
-        .fences = fences,
-        .row_fences = row_fences,
         .guess = guess,
     };
     m->shard = shard;

@@ -148,7 +148,8 @@ static bool needed(const struct raft *r)
 
 bool raft_stands(const struct raft *r)
 {
-    return !r->installing && !r->abstains && !raft_log_full(r) && needed(r);
+    bool may = r->limits->only_group == 0 || r->limits->only_group == r->group;
+    return may && !r->installing && !r->abstains && !raft_log_full(r) && needed(r);
 }
 
 static void term_forget(struct raft *r) /* what belonged to the term before */

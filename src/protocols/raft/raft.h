@@ -96,6 +96,7 @@ struct raft_limits {               /* all > 0, unless noted */
     /* 0, or above election_ms and at most leader_timeout_ms. A follower that answers a heartbeat
      * promises to grant no vote for this long. Every member must know HEARTBEAT_PROMISE. */
     uint16_t promise_ms;
+    uint32_t only_group; /* 0, or the one group whose replicas may stand for election */
     const struct raft_excuses *excuses; /* may be NULL */
     const struct raft_links *links;     /* may be NULL */
 };

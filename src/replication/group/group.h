@@ -57,14 +57,6 @@ struct group_machine {
     /* May be NULL. The rows are others than what was applied so far: the replica began, was found
      * at a start, or has installed a snapshot. Not the place to look at them yet. */
     void (*loaded)(struct group_machine *machine, struct group *group);
-    /* May be NULL. Whether an entry with this command gets the format that older builds refuse. */
-    bool (*is_newer)(struct slice command);
-    /* May be NULL. Whether the directory is fenced (log/identity.h) before this command is logged,
-     * or before a snapshot with this row is installed. The second runs on any thread. */
-    bool (*fences)(struct slice command);
-    bool (*row_fences)(uint32_t keyspace, struct slice key, const struct record *record);
-    /* May be NULL. Of a command that fences: whether it needs shard_fence_for_size_limits(). */
-    bool (*sets_size_limit)(struct slice command);
     /* May be NULL. Hashes of rows that the command probably needs, to prefetch. Returns how many.
      */
     unsigned (*guess)(struct group_machine *machine, const struct group *g, struct slice command,

@@ -5,8 +5,8 @@
  *   u8 format | u64 stamp | u32 count
  *   | count x (16 bytes reserved, zero | u32 length | command)
  *
- * Format 2 has the same layout. It marks an entry with a command that older builds would skip, so
- * that they stop instead.
+ * The cluster log's entries have format 1, and those of partitions 2, as do stored ones that may
+ * hold collections. The layout is the same.
  *
  * The stamp is the time of these commands, for expiry too: the leader's wall clock unless that is
  * known to be off (groups_clock.c), and above all stamps before it in the log. It never comes from
@@ -30,7 +30,6 @@
 #include "group/group_barrier.h"
 #include "group/group_pins.h"
 #include "group/group_repair.h"
-#include "node/fenced_row.h"
 #include "node/node.h"
 #include "store/engine_limit.h"
 
@@ -44,7 +43,8 @@ static void entry_begin(struct group *g)
     struct buffer *entry = &group_awake(g)->entry;
     g->work->entry_weight = g->work->entry_edits = 0;
     buffer_clear(entry);
-    buffer_append_u8(entry, ENTRY_FORMAT);
+    buffer_append_u8(entry,
+                     g->id == g->shard->node->partitions ? ENTRY_FORMAT : ENTRY_FORMAT_NEWER);
     buffer_append_u64(entry, 0); /* the stamp */
     buffer_append_u32(entry, 0); /* the count */
 }
@@ -98,9 +98,6 @@ int group_propose(struct group *g, struct group_proposal *p, struct slice comman
         group_pins_wrote(g, GROUP_COMMAND_HEAD_BYTES + command.len);
     if (w->entry_count == 0)
         entry_begin(g);
-    const struct group_machine *machine = group_machine(g);
-    if (machine->is_newer != NULL && unlikely(machine->is_newer(command)))
-        w->entry.data[0] = ENTRY_FORMAT_NEWER;
     buffer_append_u64(&w->entry, 0); /* reserved */
     buffer_append_u64(&w->entry, 0);
     buffer_append_u32(&w->entry, (uint32_t)command.len);
@@ -354,9 +351,7 @@ void group_write(struct group_apply *apply, const struct key *key, const struct 
 {
     struct group *g = apply->group;
     if (unlikely(record->flags & RECORD_TYPED))
-        shard_upgrade_directory(g->shard);
-    if (unlikely(fenced_row(key->keyspace, key->bytes, record)))
-        shard_fence_directory(g->shard);
+        shard_mark_row(g->shard, record);
     if (record->flags & RECORD_TOMBSTONE)
         node_ask_reserve(g->shard->node);
     struct record put = *record;
@@ -440,35 +435,10 @@ static int command_next(struct slice *data, struct slice *ret_command)
     return 0;
 }
 
-static bool has_command(struct slice entry, bool (*matches)(struct slice command))
-{
-    struct slice command;
-    entry = slice_make(entry.data + GROUP_ENTRY_HEAD_BYTES, entry.len - GROUP_ENTRY_HEAD_BYTES);
-    while (matches != NULL && command_next(&entry, &command) == 0)
-        if (unlikely(matches(command)))
-            return true;
-    return false;
-}
-
-bool group_entry_fences(struct group *g, struct slice entry)
-{
-    const struct group_machine *machine = group_machine(g);
-    if (entry.len < GROUP_ENTRY_HEAD_BYTES)
-        return false;
-    if (entry.data[0] <= GROUP_ENTRY_FORMAT_FIRST && likely(machine->is_newer != NULL))
-        return false; /* what fences would be newer, too */
-    return has_command(entry, machine->fences);
-}
-
 void group_mark_directory(struct group *g, struct slice entry)
 {
     if (entry.len >= GROUP_ENTRY_HEAD_BYTES && entry.data[0] > GROUP_ENTRY_FORMAT_FIRST)
         shard_upgrade_directory(g->shard);
-    if (likely(!group_entry_fences(g, entry)))
-        return;
-    shard_fence_directory(g->shard);
-    if (has_command(entry, group_machine(g)->sets_size_limit))
-        shard_fence_for_size_limits(g->shard);
 }
 
 /* Whether it is all well formed, and all rows are in memory: 0, ST_COLD (they are being fetched),

@@ -185,6 +185,7 @@ struct groups_peer_clock {
 struct groups_peer {
     uint64_t node, used_us;
     uint64_t large_hash, large_us; /* the last large message of a quorum replica */
+    enum groups_fit fit;           /* as of the first message in `frame` */
     struct groups_peer_clock clock;
     struct frame_writer frame;
     struct list_node link; /* in groups.peers_full */
@@ -435,8 +436,7 @@ void group_forget_below(struct group *g, uint64_t lsn);
 void group_flush_entry(struct group *g);         /* what is queued becomes an entry */
 bool group_barrier_waits(const struct group *g); /* for entries that are not applied yet */
 void group_proposed(struct group *g, uint64_t index);
-bool group_entry_fences(struct group *g, struct slice entry);
-/* Before the entry is logged, so that no build opens the log that would skip it. */
+/* Sets the marks that the entry's format stands for. Call it before the entry is logged. */
 void group_mark_directory(struct group *g, struct slice entry);
 void group_apply_ready(struct group *g);
 void group_proposals_end(struct group *g, int queued_st, int waiting_st);
@@ -563,6 +563,7 @@ uint64_t groups_paced_us(const struct groups *gs); /* it comes then; UINT64_MAX:
 /* The steps that a snapshot and a repair share. After the last one the rows are at `index`. */
 void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offset,
                      struct slice data);
+bool group_row_has_field_ttls(const struct record *record); /* for engine_install_options */
 void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t index,
                        uint64_t index_term, const struct raft_config *config);
 void group_rows_replaced(struct group *g, uint64_t index);

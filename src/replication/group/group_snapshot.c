@@ -19,6 +19,7 @@
 #include "group/group_repair.h"
 #include "node/node.h"
 #include "node/shares.h"
+#include "types/head.h"
 
 #define META_FORMAT     1
 #define META_HEAD_BYTES (1 + 8 + 8)
@@ -57,6 +58,11 @@ void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offs
     engine_install_feed(rows, data);
 }
 
+bool group_row_has_field_ttls(const struct record *record)
+{
+    return record_typed(record) && head_due_ms(record->value) != 0;
+}
+
 void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t index,
                        uint64_t index_term, const struct raft_config *config)
 {
@@ -65,8 +71,8 @@ void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t in
     buffer_append_u64(&meta, index);
     buffer_append_u64(&meta, index_term);
     raft_config_encode(&meta, config);
-    if (engine_install_has_notable(rows))
-        shard_fence_directory(g->shard);
+    if (engine_install_has_field_ttls(rows))
+        shard_upgrade_for_field_ttls(g->shard);
     engine_install_finish(rows, index, buffer_slice(&meta));
 }
 
@@ -154,7 +160,7 @@ static struct group_install *install_create(struct group *g, uint64_t from,
     const struct engine_install_options options = {
         .partition = g->partition,
         .keep_rows = PLANTED(install_keeps_old_rows),
-        .notable = group_machine(g)->row_fences,
+        .has_field_ttls = group_row_has_field_ttls,
         .done = install_step,
         .ctx = x,
     };

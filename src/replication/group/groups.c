@@ -359,6 +359,13 @@ void groups_set_timeout(struct groups *gs, uint32_t election_ms, bool promises)
     groups_pairs_break(gs); /* bound followers have stored the former promise */
 }
 
+void groups_set_gate(struct groups *gs, bool closed)
+{
+    uint32_t only = closed ? gs->shard->node->partitions : 0;
+    gs->retime |= gs->options.limits.only_group != only;
+    gs->options.limits.only_group = only;
+}
+
 static void retime(struct groups *gs)
 {
     if (likely(!gs->retime))

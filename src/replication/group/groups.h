@@ -17,10 +17,12 @@
 struct groups;
 
 /* Which Raft messages the build that runs on another node may get. */
+/* What a peer's build may be sent. Each includes those before it. */
 enum groups_fit {
+    GROUPS_FIT_STATE,    /* the cluster's state, which tells it to exit; its frames are dropped */
+    GROUPS_FIT_REQUESTS, /* all but Raft's messages */
+    GROUPS_FIT_LOG,      /* those of the cluster log */
     GROUPS_FIT_ALL,
-    GROUPS_FIT_UNFENCED, /* all but entries that fence a directory (struct group_machine) */
-    GROUPS_FIT_NONE,
 };
 
 /* What groups ask of the cluster that their node is in, as far as this shard knows it. */
@@ -49,7 +51,6 @@ struct groups_cluster {
     /* Its build knows the message timeout_auto (WIRE_FEATURE_AUTO_TRANSFER). */
     bool (*knows_auto)(const struct shard *s, uint64_t node);
     bool (*pulses)(const struct shard *s, uint64_t node); /* it knows WIRE_FEATURE_PULSE */
-    /* Asked only on a fenced node. */
     enum groups_fit (*fit)(const struct shard *s, uint64_t node);
     /* Asks the other owners to prefer another leader to this replica, for some seconds. */
     void (*tell_backlog)(const struct shard *s, unsigned place);
@@ -134,6 +135,8 @@ uint64_t groups_epoch_heard(const struct groups *gs);     /* the highest in fram
 /* The cluster's election timeout (node/timing.h). promises: every member knows
  * WIRE_FEATURE_ELECTION_TIMEOUT. From the shard's thread, also between turns. */
 void groups_set_timeout(struct groups *gs, uint32_t election_ms, bool promises);
+/* While it is closed, no replica of a partition stands for election. Like groups_set_timeout(). */
+void groups_set_gate(struct groups *gs, bool closed);
 /* The cluster's id when it was 0 at groups_create(). */
 void groups_set_cluster(struct groups *gs, uint64_t cluster);
 

@@ -95,36 +95,21 @@ bool groups_tell_behind(struct groups *gs, uint64_t node, const struct raft_mess
     return taken;
 }
 
-static bool has_fenced_entry(const struct groups *gs, const struct raft_message *message)
+static enum groups_fit fit_of(const struct groups *gs, uint64_t node)
 {
-    struct group *g = groups_find(gs, message->group);
-    if (message->code != MESSAGE_APPEND || g == NULL)
-        return false;
-    struct message_entries entries = message->append.entries;
-    struct raft_entry entry;
-    for (uint64_t index = message->append.prev_index;
-         message_entries_next(&entries, ++index, &entry) == ST_OK;)
-        if (entry.type == RAFT_COMMAND && group_entry_fences(g, entry.data))
-            return true;
-    return false;
+    return gs->options.of != NULL ? gs->options.of->fit(gs->shard, node) : GROUPS_FIT_ALL;
 }
 
-/* A build that would skip entries gets none, and no votes. It still gets the cluster's state, which
- * tells it to exit. A data directory's mark does not always tell which features are on. So a
- * member with a marked directory sends nothing to a peer of 0.3.0 or earlier, until the cluster log
- * has recorded that peer's rollback. */
-static bool is_withheld(const struct groups *gs, uint64_t node, const struct raft_message *message)
+static enum groups_fit fit_needed(const struct groups *gs, const struct raft_message *message)
 {
-    if (likely(!node_fenced(gs->shard->node)) || message->code >= MESSAGE_NODE_FIRST ||
-        gs->options.of == NULL)
-        return false;
-    enum groups_fit fit = gs->options.of->fit(gs->shard, node);
-    return fit == GROUPS_FIT_NONE || (fit == GROUPS_FIT_UNFENCED && has_fenced_entry(gs, message));
+    if (message->code < MESSAGE_NODE_FIRST)
+        return message->group == gs->shard->node->partitions ? GROUPS_FIT_LOG : GROUPS_FIT_ALL;
+    return message->code == MESSAGE_CLUSTER_STATE ? GROUPS_FIT_STATE : GROUPS_FIT_REQUESTS;
 }
 
 void groups_send(struct groups *gs, uint64_t node, const struct raft_message *message)
 {
-    if (node == 0 || node == gs->options.node || is_withheld(gs, node, message))
+    if (node == 0 || node == gs->options.node)
         return;
     struct groups_peer *peer = map64_get(gs->peers, node);
     if (peer == NULL && map64_count(gs->peers) >= PEERS_MAX)
@@ -136,6 +121,10 @@ void groups_send(struct groups *gs, uint64_t node, const struct raft_message *me
         map64_put(gs->peers, node, peer);
     }
     peer->used_us = gs->shard->now_us;
+    if (frame_empty(&peer->frame))
+        peer->fit = fit_of(gs, node);
+    if (unlikely(peer->fit != GROUPS_FIT_ALL) && peer->fit < fit_needed(gs, message))
+        return;
     bool large = unlikely(groups_payload_bytes(message) > gs->shard->node->large.above_bytes);
     if (large && !groups_large_leaves(gs, peer, message))
         return;
@@ -332,8 +321,9 @@ void groups_message_queued(struct groups *gs, struct slice bytes, uint64_t arriv
     hlc_merge(&gs->shard->hlc, frame.head.stamp, gs->shard->now_ms, SKEW_MS_MAX);
     gs->step_us = gs->shard->env->ops->now_mono_us(gs->shard->env); /* it has come by now */
     gs->waited_ms = gs->step_us > arrived_us ? (uint32_t)((gs->step_us - arrived_us) / 1000) : 0;
-    /* A lost node may only ask for the cluster's state, which tells it so. */
-    bool lost = gs->options.of != NULL && gs->options.of->lost(gs->shard, frame.head.from);
+    /* A node that is lost or too old may only ask for the cluster's state, which tells it so. */
+    bool lost = (gs->options.of != NULL && gs->options.of->lost(gs->shard, frame.head.from)) ||
+                fit_of(gs, frame.head.from) == GROUPS_FIT_STATE;
     for (bool more = true; more;) {
         struct raft_message messages[AHEAD_MESSAGES];
         unsigned count = read_ahead(gs, &frame, messages, &more);

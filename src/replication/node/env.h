@@ -79,7 +79,8 @@ struct env_ops {
     uint32_t (*link)(struct env *env, uint64_t node);
     /* The boot number of the process that the link leads to; 0: none stands. NULL: not known. */
     uint64_t (*link_boot)(struct env *env, uint64_t node);
-    enum env_tls (*tls)(struct env *env, uint64_t node); /* NULL: fine */
+    uint16_t (*link_version)(struct env *env, uint64_t node); /* likewise, its protocol version */
+    enum env_tls (*tls)(struct env *env, uint64_t node);      /* NULL: fine */
     /* true: the log surely takes one record of `bytes` more, beside SHARD_BATCH_BYTES_MAX that the
      * batch may hold already, and keeps that for this shard until it is written or log_room is
      * called again; 0 gives back what is left. */

@@ -35,7 +35,7 @@ int node_create(const struct node_options *options, struct node **ret_node)
     node->busy = busy_create();
     node->durable = options->durable;
     node->upgraded = options->upgraded;
-    node->fenced = options->fenced;
+    node->finished = !options->unfinished;
     node->field_ttls = options->field_ttls;
     node->commit_on_sync = options->commit_on_sync;
     node->hash_seed = node->tree_seed = options->hash_seed;

@@ -202,10 +202,10 @@ struct node_options {
     struct settings *settings; /* the node's from now on to read; changed through CONFIG SET */
     unsigned shards;
     unsigned partitions;
-    bool durable;                      /* there is a log */
-    bool upgraded, fenced, field_ttls; /* as the identity says */
-    bool commit_on_sync;               /* fsync always: a turn is committed when it is synced */
-    uint64_t actor;                    /* of dots; 0: each partition goes on with the one it had */
+    bool durable;                          /* there is a log */
+    bool upgraded, field_ttls, unfinished; /* as the identity says */
+    bool commit_on_sync;                   /* fsync always: a turn is committed when it is synced */
+    uint64_t actor;     /* of dots; 0: each partition goes on with the one it had */
     uint64_t hlc_floor; /* the last reservation persisted: stamps are above it; 0: none */
     uint64_t hash_seed;
     uint64_t now_ms;
@@ -226,10 +226,8 @@ struct node {
     unsigned places;
     bool durable, commit_on_sync;
     bool upgraded;            /* atomic: node_upgraded() */
-    bool fenced;              /* atomic: node_fenced() */
     bool field_ttls;          /* atomic: node_has_field_ttls() */
-    bool fenced_for_limits;   /* atomic: shard_fence_for_size_limits() has run since the start */
-    bool fenced_above_46;     /* atomic: the same for shard_fence_above_46() */
+    bool finished;            /* atomic: node_upgrade_finished() */
     bool loading;             /* commands get -LOADING; atomic: node_loading() */
     const char *awaited_name; /* advertise-host, while the start waits for it; relaxed atomic */
     unsigned io_uring_shards; /* that serve clients with it; relaxed atomic */
@@ -355,13 +353,15 @@ static inline bool node_upgraded(const struct node *node)
     return __atomic_load_n(&node->upgraded, __ATOMIC_ACQUIRE);
 }
 
-/* Builds without the features above 31 refuse its directory: shard_fence_directory(). */
-static inline bool node_fenced(const struct node *node)
+/* Whether this node may store and send what the last release does not know. A standalone node has
+ * that from the creation of its directory, or from CLUSTER FINISH-UPGRADE. A member has it once it
+ * has seen WIRE_FEATURE_RELEASE in its cluster's state. */
+static inline bool node_upgrade_finished(const struct node *node)
 {
-    return __atomic_load_n(&node->fenced, __ATOMIC_ACQUIRE);
+    return __atomic_load_n(&node->finished, __ATOMIC_ACQUIRE);
 }
 
-/* It may hold hashes with field TTLs: shard_upgrade_for_field_ttls(). */
+/* It may hold hashes with field TTLs: shard_mark_row(). */
 static inline bool node_has_field_ttls(const struct node *node)
 {
     return __atomic_load_n(&node->field_ttls, __ATOMIC_ACQUIRE);

@@ -343,7 +343,6 @@ void node_space_limit(struct node *node, struct shard *s, unsigned db, struct si
     struct node_keyspaces k = node->keyspaces;
     k.limit[db] = limit;
     shard_upgrade_directory(s);
-    shard_fence_for_size_limits(s);
     keyspaces_change(node, s, &k);
 }
 

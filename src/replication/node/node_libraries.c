@@ -21,8 +21,7 @@ int node_libraries_change(struct node *node, struct shard *s, struct slice chang
     bool was_empty = node->libraries.len == 0;
     int st = libraries_apply(&node->libraries, change, error);
     if (st < 0 || (was_empty && node->libraries.len == 0))
-        return st; /* older builds can still open the directory */
-    shard_fence_directory(s);
+        return st;
     set_version(node, node->keyspaces.version + 1);
     buffer_append_u8(&record, FORMAT_LOGGED);
     buffer_append_u64(&record, node->keyspaces.version);

@@ -218,18 +218,15 @@ static inline void shard_defer_end(struct shard *s)
 /* Whether the batch, with its open record and `bytes` more, is below SHARD_BATCH_BYTES_MAX. */
 bool shard_batch_takes(struct shard *s, uint64_t bytes);
 
-/* To be called before anything is logged, applied or installed that a build without collections
- * would damage. The first call in the life of a data directory waits for the disk. Typed rows,
- * entries of a later format than the first, and snapshots of upgraded nodes call it themselves. */
+/* These set the directory's marks (log/identity.h). A call that changes one waits for the disk.
+ *
+ * Call the first before collections, or anything else that node_upgraded() stands for, are logged,
+ * applied or installed. Typed rows, a partition's entries and snapshots call it themselves. */
 void shard_upgrade_directory(struct shard *s);
-/* The same for a build without the features above 31. It implies no collections. */
-void shard_fence_directory(struct shard *s);
-/* Both, before the first field TTL is written, or its feature is stored as switched on. */
-void shard_upgrade_for_field_ttls(struct shard *s);
-/* Before a size limit or its feature is stored. Also fences the directory. */
-void shard_fence_for_size_limits(struct shard *s);
-/* The same, before a feature above 46 is stored as switched on. */
-void shard_fence_above_46(struct shard *s);
+void shard_upgrade_for_field_ttls(struct shard *s); /* before the first due row or such a head */
+void shard_mark_row(struct shard *s, const struct record *typed); /* those two, as the row needs */
+/* Sets node_upgrade_finished(). Only an empty node that enters a cluster may take it back. */
+void shard_finish_upgrade(struct shard *s, bool finished);
 
 /* A LOG_META record of the node in this turn's batch. */
 void shard_log_meta(struct shard *s, struct slice payload);

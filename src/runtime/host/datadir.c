@@ -21,6 +21,7 @@
 #include "log/log.h"
 #include "log/synced_file.h"
 #include "net/os.h"
+#include "wire/version.h"
 
 #define DATADIR_RESTORING "torc.restoring" /* made by `torc restore` (backup/restore.h) */
 #define TIER_ROOT_FILE    "CURRENT"        /* RocksDB replaces it only by a rename */
@@ -615,11 +616,6 @@ int datadir_reserve(struct datadir *dir, uint64_t now_ms, uint64_t wanted, bool 
 
 int datadir_upgrade(struct datadir *dir, enum identity_mark mark)
 {
-    static const char *const lacked[] = {[IDENTITY_UPGRADED] = "collections",
-                                         [IDENTITY_FENCED] = "the features above 31",
-                                         [IDENTITY_FIELD_TTLS] = "field TTLs",
-                                         [IDENTITY_SIZE_LIMITS] = "size limits",
-                                         [IDENTITY_ABOVE_46] = "the features above 46"};
     pthread_mutex_lock(&identity_lock);
     struct identity next = dir->identity;
     bool saved = !identity_mark(&next, mark);
@@ -628,12 +624,12 @@ int datadir_upgrade(struct datadir *dir, enum identity_mark mark)
         ballast_take(&dir->ballast);
         st = identity_save(dir->disk, &next);
     }
-    if (st == 0 && !saved) {
+    if (st == 0)
         identity_mark(&dir->identity, mark);
+    if (st == 0 && !saved && mark == IDENTITY_FINISHED)
         log_event(LOG_NOTICE, "directory_upgraded",
-                  "path=%s text=builds without %s refuse this directory from now on", dir->path,
-                  lacked[mark]);
-    }
+                  "path=%s text=" WIRE_FLOOR_RELEASE " refuses this directory from now on",
+                  dir->path);
     pthread_mutex_unlock(&identity_lock);
     return st;
 }

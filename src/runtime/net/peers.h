@@ -126,6 +126,7 @@ struct env_backlog peers_backlog(const struct peers *p, uint64_t node);
 /* 0: no link to the node stands; else a number that changes when it breaks. */
 uint32_t peers_link(const struct peers *p, uint64_t node);
 uint64_t peers_link_boot(const struct peers *p, uint64_t node); /* of its other end; 0: no link */
+uint16_t peers_link_version(const struct peers *p, uint64_t node); /* likewise */
 /* A member packet: over that link; else, when 0, to that node; else to the address. */
 void peers_stream(struct peers *p, uint64_t link, uint64_t node, const struct peer_address *address,
                   struct slice packet);

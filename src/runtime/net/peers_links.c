@@ -89,6 +89,12 @@ uint64_t peers_link_boot(const struct peers *p, uint64_t node)
     return slot != NULL ? atomic_load_explicit(&slot->boot, memory_order_relaxed) : 0;
 }
 
+uint16_t peers_link_version(const struct peers *p, uint64_t node)
+{
+    const struct peers_up *slot = peers_up(p, node);
+    return slot != NULL ? atomic_load_explicit(&slot->version, memory_order_relaxed) : 0;
+}
+
 struct peers_up *peers_up_make(struct peers *p, uint64_t node)
 {
     struct peers_up *slot = up_slot(p, node);
@@ -104,6 +110,8 @@ static void up_set(struct peers *p, const struct peer *peer, bool up)
         return; /* more nodes came and went than there are slots: it is not reached by asks */
     uint32_t changes = atomic_load_explicit(&slot->changes, memory_order_relaxed);
     atomic_store_explicit(&slot->boot, up ? peer->out->handshake.peer.boot : 0,
+                          memory_order_relaxed);
+    atomic_store_explicit(&slot->version, up ? peer->out->handshake.peer.version : 0,
                           memory_order_relaxed);
     if ((changes % 2 == 1) != up)
         atomic_store_explicit(&slot->changes, changes + 1, memory_order_release);

@@ -43,9 +43,10 @@ struct peers_up {
     atomic_uint_least64_t node; /* 0: free */
     struct peer_backlog backlog;
     atomic_uint_least32_t changes;
-    atomic_uint_least64_t boot; /* peers_link_boot() */
-    atomic_uint_least8_t tls;   /* enum env_tls */
-    atomic_uint_least64_t late; /* bytes of late frames for it that wait; any thread */
+    atomic_uint_least64_t boot;    /* peers_link_boot() */
+    atomic_uint_least16_t version; /* peers_link_version() */
+    atomic_uint_least8_t tls;      /* enum env_tls */
+    atomic_uint_least64_t late;    /* bytes of late frames for it that wait; any thread */
 };
 
 struct peers {

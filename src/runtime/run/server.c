@@ -140,7 +140,7 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         .partitions = server->durable ? server->dir.partitions : (unsigned)s->partitions,
         .durable = server->durable,
         .upgraded = server->dir.identity.upgraded,
-        .fenced = server->dir.identity.fenced,
+        .unfinished = server->dir.identity.unfinished,
         .field_ttls = server->dir.identity.field_ttls,
         .commit_on_sync = server->durable && s->fsync == FSYNC_ALWAYS,
         .hlc_floor = !server->durable ? 0

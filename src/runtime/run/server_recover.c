@@ -98,7 +98,7 @@ static void on_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
 }
 
 /* The map is stored before the log exists, so every later start finds it, whatever its settings.
- * The directory is not upgraded, which would bar a join: builds without homes refuse the map. */
+ * The directory is not upgraded, which would bar a join. */
 static int begin_with_homes(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
     BUFFER_AUTO struct buffer map = {0};
@@ -226,8 +226,6 @@ int server_recover(struct server *server, char error[CONFIG_ERROR_BYTES])
     bool first = !server->dir.identity.log_ready; /* start: nothing ended before */
     st = datadir_begin(&server->dir, server->settings, report.torn, report.loss || report.gap,
                        server->shared.node->start_wall_ms);
-    if (st == 0 && server->shared.node->libraries.len > 0) /* 43ac933f did not fence them */
-        st = datadir_upgrade(&server->dir, IDENTITY_FENCED);
     if (st == 0 && report.gap) /* accepted once and for all */
         st = datadir_log_needed(&server->dir, report.start_lsn);
     if (st < 0) {

@@ -3,9 +3,9 @@
 #include "call/handlers.h"
 #include "cluster/driver/cluster.h"
 #include "cluster/state/cluster_seed.h"
+#include "cluster/view/cluster_gate.h"
 #include "command/session_state.h"
 #include "group/groups.h"
-#include "wire/version.h"
 
 #define YIELD_US 5000000 /* after CLUSTER TRANSFER, a node takes no leadership for so long */
 
@@ -154,41 +154,75 @@ void cmd_cluster_zone(struct call *c)
     cluster_change(c, &command, NULL);
 }
 
-/* Features that nodes only tell one another of: to switch them on would close the way back for
- * nothing. */
-static const bool announced[CLUSTER_FEATURES_MAX] = {
-#define SWITCHED(...)
-#define ANNOUNCED(number, ...) [number] = true,
-#include "wire/features.def"
-};
+static void feature_done(struct call *c, const struct cluster_result *result)
+{
+    if (result->st == 0 || result->st == ST_EXISTS)
+        reply_ok(c);
+    else
+        cluster_reply_refusal(c, 0, result);
+}
 
-/* Switches on what all members know by now; there is no way back to a version that does not. */
+/* There is no way back to a build that does not know it. */
+static void switch_on(struct call *c, const struct cluster_view *view, unsigned feature)
+{
+    const struct cluster_command on = {.code = CLUSTER_FEATURE,
+                                       .feature = {.feature = (uint8_t)feature}};
+    char why[CLUSTER_REASON_BYTES];
+    if (cluster_gate_closed(view)) {
+        cluster_gate_why(view, why);
+        reply_error(c, "ERR %s", why);
+    } else if (cluster_state_features(view->state) & WIRE_BIT(feature)) {
+        reply_ok(c);
+    } else {
+        cluster_change_judged(c, &on, feature_done);
+    }
+}
+
 void cmd_cluster_feature(struct call *c)
 {
     int64_t feature;
     _Static_assert(CLUSTER_FEATURES_MAX == 64, "the text says so");
-    if (cluster_look(c) == NULL ||
-        !call_arg_range(c, 2, 0, CLUSTER_FEATURES_MAX - 1,
-                        "ERR a feature is a number from 0 to 63: the notes of the version that has "
-                        "it say which",
-                        &feature) ||
-        (feature == WIRE_FEATURE_QUORUM && !cluster_quorum_allowed(c)))
+    const struct cluster_view *view = cluster_look(c);
+    if (view == NULL || !call_arg_range(c, 2, 0, CLUSTER_FEATURES_MAX - 1,
+                                        "ERR a feature is a number from 0 to 63", &feature))
         return;
-    if (feature == WIRE_FEATURE_TLS || feature == WIRE_FEATURE_ONE_REDIS) {
-        reply_error(c, "ERR feature %d is the setting %s of each node", (int)feature,
-                    feature == WIRE_FEATURE_TLS ? "peer-tls" : "redis-mode");
-        return;
-    }
-    if (announced[feature]) {
+    if (feature < WIRE_FEATURES_TESTED || (WIRE_FLOOR & WIRE_BIT(feature)))
+        switch_on(c, view, (unsigned)feature);
+    else
         reply_error(c,
-                    "ERR feature %d needs no switching on: it works as soon as all members that "
-                    "have a part in it run a build that knows it",
+                    "ERR feature %d can't be switched on: the last step of an upgrade is "
+                    "CLUSTER FINISH-UPGRADE",
                     (int)feature);
+}
+
+/* A member's record may be older than a rollback, so gossip has to agree. */
+static bool all_are_upgraded(struct call *c, const struct cluster_view *view)
+{
+    unsigned count;
+    const struct cluster_member *members = cluster_state_members(view->state, &count);
+    for (const struct cluster_member *m = members; m < members + count; m++) {
+        const struct cluster_peer *peer = cluster_view_peer(view, m->id);
+        uint64_t said = peer != NULL && peer->features != 0 ? peer->features : m->features;
+        if (!(m->features & said & WIRE_BIT(WIRE_FEATURE_RELEASE))) {
+            reply_error(c, "ERR node %s last ran an older release: upgrade or remove it first",
+                        m->name);
+            return false;
+        }
+    }
+    return true;
+}
+
+void cmd_cluster_finish_upgrade(struct call *c)
+{
+    if (!cluster_look_clustered(c))
+        shard_finish_upgrade(c->shard, true);
+    if (node_upgrade_finished(c->node) && !cluster_look_known(c)) {
+        reply_ok(c);
         return;
     }
-    struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = (uint8_t)feature}};
-    cluster_change(c, &command, NULL);
+    const struct cluster_view *view = cluster_look(c);
+    if (view != NULL && (node_upgrade_finished(c->node) || all_are_upgraded(c, view)))
+        switch_on(c, view, WIRE_FEATURE_RELEASE);
 }
 
 /* --- settings of the cluster --- */

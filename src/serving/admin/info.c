@@ -484,7 +484,9 @@ static void info_torc(struct call *c, struct buffer *out, const struct figures *
     lines_quorum(c, out);
     lines_backup(c, out);
     line(out, "log_lines_dropped", f->process.log_lines_dropped);
-    line(out, "field_ttls_used", node_has_field_ttls(c->node));
+    /* Exports rely on a 0, and a member does not know the rows of the others. */
+    line(out, "field_ttls_used",
+         node_has_field_ttls(c->node) || cluster_view_clustered(c->shard->view));
     line(out, "disk_hung", node_disk_hung(c->node));
 }
 

@@ -8,28 +8,22 @@
 #include "base/mem.h"
 #include "base/status.h"
 
-#define MAGIC            "torc-identity "
-#define VERSION_FIRST    1
-#define VERSION_UPGRADED 2
-#define VERSION_FENCED   3
-#define VERSION_LIMITS   4
-#define VERSION_ABOVE_46 5
-#define SUFFIX_BYTES     3    /* of `boot` */
-#define CLOCK_STEP_MS    1000 /* 65 million stamps */
+#define MAGIC              "torc-identity "
+#define VERSION_UPGRADED   2
+#define VERSION_SUFFIXED   3
+#define VERSION_UNFINISHED 5
+#define VERSION_FINISHED   6
+#define SUFFIX_BYTES       3    /* of `boot` */
+#define CLOCK_STEP_MS      1000 /* 65 million stamps */
 
 bool identity_mark(struct identity *id, enum identity_mark mark)
 {
-    const bool had[] = {[IDENTITY_UPGRADED] = id->upgraded,
-                        [IDENTITY_FENCED] = id->fenced,
-                        [IDENTITY_FIELD_TTLS] = id->field_ttls,
-                        [IDENTITY_SIZE_LIMITS] = id->size_limits,
-                        [IDENTITY_ABOVE_46] = id->above_46};
+    const struct identity had = *id;
     id->upgraded |= mark == IDENTITY_UPGRADED || mark == IDENTITY_FIELD_TTLS;
-    id->fenced |= mark != IDENTITY_UPGRADED;
     id->field_ttls |= mark == IDENTITY_FIELD_TTLS;
-    id->size_limits |= mark == IDENTITY_SIZE_LIMITS || mark == IDENTITY_ABOVE_46;
-    id->above_46 |= mark == IDENTITY_ABOVE_46;
-    return !had[mark];
+    id->unfinished = mark == IDENTITY_UNFINISHED || (id->unfinished && mark != IDENTITY_FINISHED);
+    return id->upgraded != had.upgraded || id->field_ttls != had.field_ttls ||
+           id->unfinished != had.unfinished;
 }
 
 enum identity_log identity_log(const struct identity *id, const struct identity_past *past)
@@ -76,13 +70,9 @@ void identity_encode(struct buffer *out, const struct identity *id)
 {
     size_t from = out->len;
     bool fits = strlen(id->boot_id) + SUFFIX_BYTES < sizeof(id->boot_id);
-    const char *suffix = !id->fenced || id->field_ttls || !fits ? "" : id->upgraded ? "-v2" : "-v1";
-    buffer_printf(out, MAGIC "%d\ncluster=",
-                  id->above_46      ? VERSION_ABOVE_46
-                  : id->size_limits ? VERSION_LIMITS
-                  : id->fenced      ? VERSION_FENCED
-                  : id->upgraded    ? VERSION_UPGRADED
-                                    : VERSION_FIRST);
+    const char *suffix = id->field_ttls || !fits ? "" : id->upgraded ? "-v2" : "-v1";
+    buffer_printf(out,
+                  MAGIC "%d\ncluster=", id->unfinished ? VERSION_UNFINISHED : VERSION_FINISHED);
     for (size_t i = 0; i < sizeof(id->cluster_id); i++)
         buffer_printf(out, "%02x", id->cluster_id[i]);
     buffer_printf(out, "\nnode=%016llx\nlog=%016llx\nlog-ready=%d\nactor=%016llx\n",
@@ -164,7 +154,7 @@ static void identity_take_suffix(struct identity *id)
 {
     size_t len = strlen(id->boot_id);
     char *suffix = id->boot_id + (len >= SUFFIX_BYTES ? len - SUFFIX_BYTES : 0);
-    if (!id->fenced || (strcmp(suffix, "-v1") != 0 && strcmp(suffix, "-v2") != 0))
+    if (!id->field_ttls || (strcmp(suffix, "-v1") != 0 && strcmp(suffix, "-v2") != 0))
         return;
     id->field_ttls = false;
     id->upgraded = strcmp(suffix, "-v2") == 0;
@@ -199,12 +189,11 @@ static int identity_version(struct slice *text, struct identity *id)
             return ST_CORRUPT;
         version = version * 10 + (value.data[i] - '0');
     }
-    if (version > VERSION_ABOVE_46)
+    if (version > VERSION_FINISHED)
         return ST_VERSION;
     id->upgraded = version >= VERSION_UPGRADED;
-    id->fenced = id->field_ttls = version >= VERSION_FENCED;
-    id->size_limits = version >= VERSION_LIMITS;
-    id->above_46 = version >= VERSION_ABOVE_46;
+    id->field_ttls = version >= VERSION_SUFFIXED; /* until identity_take_suffix() */
+    id->unfinished = version < VERSION_FINISHED;
     return 0;
 }
 

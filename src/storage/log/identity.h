@@ -1,6 +1,6 @@
 /* Who a data directory is: the small text file `torc.identity`, replaced atomically.
  *
- *     torc-identity <1 to 5>
+ *     torc-identity <1 to 6>
  *     cluster=<32 hex digits>
  *     node=<16 hex digits>
  *     log=<16 hex digits>
@@ -13,17 +13,15 @@
  *     crc=<8 hex digits of the CRC-32C of all lines above>
  *
  * The first line ends in the format version; a newer one is refused before anything else is read.
- * Version 2 has the same lines. It says that the directory is *upgraded*: it may hold collections
- * or keyspaces of one partition, which a build that knows only version 1 would damage.
- * Version 3 says that it is *fenced*: it may hold what a build without the features above 31
- * (wire/features.def) would skip or misread.
- * Version 4 is version 3 that may also hold size limits of keyspaces, which 43ac933f lacks.
- * Version 5 is version 4 in which a feature above 46 may be on, which a26fbfb7 lacks.
+ * All versions have the same lines. This build writes 5 while the directory is *unfinished*, so
+ * that 0.7.0 still opens it, and else 6.
  *
- * Release 43ac933f takes version 3 to mean collections and field TTLs, and refuses any other line.
- * So a directory that is fenced without field TTLs has "-v1" or "-v2" at the end of `boot`: the
- * version that says what else it holds. That release may write field TTLs unasked, but first
- * replaces `boot`. If it starts after a kill, it assumes that the machine has restarted too.
+ * Two marks say what else than strings the directory may hold. An *upgraded* one may hold
+ * collections or keyspaces of one partition, and one with `field_ttls` also TTLs of hash fields:
+ *
+ *     neither     version 1, or from 3 on with "-v1" at the end of `boot`
+ *     upgraded    version 2, or from 3 on with "-v2" there
+ *     both        from version 3 on, without such a suffix
  *
  * Every line is there, once, in this order. It is saved when the process starts (clean=0) and when
  * it ends (clean=1), and whenever the clock's reservation is used up.
@@ -46,10 +44,8 @@
 #define IDENTITY_CLOCK_AHEAD_MS 20000
 
 struct identity {
-    bool upgraded, fenced; /* these five never go back */
-    bool field_ttls;       /* implies the two above */
-    bool size_limits;      /* implies `fenced` */
-    bool above_46;         /* implies `size_limits` */
+    bool upgraded, field_ttls; /* neither goes back; the second implies the first */
+    bool unfinished;           /* node_upgrade_finished() is false */
     uint8_t cluster_id[16];
     uint64_t node_id;
     uint64_t log_id;
@@ -63,10 +59,9 @@ struct identity {
 
 enum identity_mark {
     IDENTITY_UPGRADED,
-    IDENTITY_FENCED,
     IDENTITY_FIELD_TTLS,
-    IDENTITY_SIZE_LIMITS,
-    IDENTITY_ABOVE_46
+    IDENTITY_FINISHED,
+    IDENTITY_UNFINISHED
 };
 /* Returns false if it had that mark already. */
 bool identity_mark(struct identity *id, enum identity_mark mark);

@@ -40,7 +40,7 @@ struct engine_install {
     uint64_t rows, cursor;
     uint32_t highest[ENGINE_HALVES]; /* of clients' keyspaces among them */
     uint32_t crc;
-    bool headed, ended, notable, undropped;
+    bool headed, ended, field_ttls, undropped;
 };
 
 /* --- the stream, on a worker --- */
@@ -80,7 +80,7 @@ static int add_row(struct engine_install *x, uint32_t keyspace, struct slice key
     if (keyspace < ROW_KEYSPACE_OWN_FIRST)
         x->highest[engine_half_of(keyspace)] = keyspace;
     buffer_append_u64(&x->hashes, key_hash(x->e->options.hash_seed, keyspace, key));
-    x->notable |= x->options.notable != NULL && x->options.notable(keyspace, key, &decoded);
+    x->field_ttls |= x->options.has_field_ttls != NULL && x->options.has_field_ttls(&decoded);
     x->rows++;
     return x->e->tier->ops->bulk_add(x->bulk, buffer_slice(&x->row), record);
 }
@@ -406,9 +406,9 @@ bool engine_installs_turn(struct engine *e)
     return x != NULL && (x->phase == FORGET || (x->phase == WAIT && !flush_running(e)));
 }
 
-bool engine_install_has_notable(const struct engine_install *x)
+bool engine_install_has_field_ttls(const struct engine_install *x)
 {
-    return x->notable;
+    return x->field_ttls;
 }
 
 bool engine_install_busy(const struct engine_install *x)

@@ -27,8 +27,8 @@ struct engine_install_options {
     uint64_t (*index)(void *ctx, uint16_t partition);
     /* Likewise: what is kept as the partition's actor, until something is put. NULL: 0. */
     uint64_t (*actor)(void *ctx, uint16_t partition);
-    /* May be NULL. Asked of the stream's rows on a worker: engine_install_has_notable(). */
-    bool (*notable)(uint32_t keyspace, struct slice key, const struct record *record);
+    /* May be NULL. Asked of the stream's rows on a worker: engine_install_has_field_ttls(). */
+    bool (*has_field_ttls)(const struct record *record);
     /* On the owner's thread, never from inside a call: what was asked is done. */
     void (*done)(struct engine_install *x, int st);
     void *ctx;
@@ -47,7 +47,7 @@ void engine_install_finish(struct engine_install *x, uint64_t index, struct slic
 struct engine_install *engine_install_clear(struct engine *e, const uint16_t *partitions,
                                             size_t count,
                                             const struct engine_install_options *options);
-bool engine_install_has_notable(const struct engine_install *x); /* so far; not while busy */
+bool engine_install_has_field_ttls(const struct engine_install *x); /* so far; not while busy */
 bool engine_install_busy(const struct engine_install *x);
 bool engine_installing(const struct engine *e); /* some installation is finishing its bulk */
 void *engine_install_ctx(const struct engine_install *x);

@@ -250,7 +250,7 @@ static const char *look_fit(struct cluster *c, const struct cluster_state *state
                               &result) != 0)
         return "the other members speak other versions of the protocol, or use what this build "
                "does not know: upgrade one version at a time, and downgrade only before CLUSTER "
-               "FEATURE was run";
+               "FINISH-UPGRADE was run";
     return NULL;
 }
 
@@ -430,6 +430,7 @@ void cluster_turn(struct cluster *c)
     cluster_drive_turn(c);
     cluster_votes_turn(c);
     cluster_trust_turn(c);
+    cluster_floor_turn(c);
     cluster_verify_turn(c);
     cluster_asks_turn(c);
     cluster_pull_turn(c);

@@ -17,7 +17,7 @@
  *
  * If all were told to join, the cluster may exist, or be forming, out of their sight. Such a node
  * is ready only if no address of its `join` is silent, and no peer has `expect`. Until then it does
- * not say that it has looked for data. So all its peers wait, also those of older releases.
+ * not say that it has looked for data. So all its peers wait.
  * CLUSTER FOUND makes it a node that was not told to join, so only one of several such commands
  * founds.
  *
@@ -34,6 +34,7 @@
 #include "base/planted.h"
 #include "base/status.h"
 #include "cluster/driver/cluster_inner.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_redis_mode.h"
 
 #define PROMISE_FORMAT     1
@@ -57,6 +58,8 @@ const struct sm_state CLUSTER_PHASES[CLUSTER_MEMBER + 1] = {
 
 static const char other_redis_mode[] =
     "another node has a different redis-mode: give all nodes the same --redis-mode";
+
+static const char other_too_old[] = "another node " CLUSTER_TOO_OLD_TEXT;
 
 static bool same_redis_mode(const struct cluster *c, const struct cluster_known *k)
 {
@@ -172,6 +175,8 @@ static void founding(struct cluster *c)
         }
     }
     obstacle(c, NULL);
+    if (c->founders.count > 1)
+        shard_finish_upgrade(c->shard, false); /* the cluster's state says so from now on */
     c->id = hash_of(c, HASH_CLUSTER, &c->founders);
     move(c, CLUSTER_IDENTIFYING);
     c->options.hooks.identify(c->options.hooks.ctx, c->id);
@@ -186,8 +191,7 @@ static uint64_t all_shards(const struct cluster *c)
 }
 
 /* Whether anything was written here that is not of a group and still there, or keyspaces were made.
- * An upgraded directory counts even if it is empty: its snapshots would upgrade the members of a
- * cluster that can still roll back, and older members would refuse them.
+ * An upgraded directory counts even if it has no keys: tree nodes or a history may be left.
  * All shards are held, or do not run yet. */
 static bool data_here(const struct cluster *c)
 {
@@ -230,6 +234,7 @@ static void released(struct cluster *c)
 static void join(struct cluster *c, uint64_t cluster)
 {
     obstacle(c, NULL);
+    shard_finish_upgrade(c->shard, false); /* the cluster's state says so from now on */
     c->id = cluster;
     c->grouped = true;
     cluster_publish_held(c);
@@ -385,6 +390,16 @@ static bool redis_mode_shared(const struct cluster *c, uint64_t cluster)
     return false;
 }
 
+/* Such a node gets no entries from this one, so neither could serve in one cluster with the other.
+ */
+static bool meets_too_old(const struct cluster *c)
+{
+    for (unsigned i = 0; i < c->known_count; i++)
+        if (cluster_peer_too_old(&c->known[i].peer))
+            return true;
+    return false;
+}
+
 static void decide(struct cluster *c)
 {
     struct lone l = look(c);
@@ -398,7 +413,9 @@ static void decide(struct cluster *c)
         if (l.cluster != 0)
             part(c); /* gossip has taken it to be of that one */
         found_alone(c);
-    } else if (l.cluster != 0 && !c->has_data && l.partitions != c->shard->node->partitions)
+    } else if (!c->found_wanted && meets_too_old(c))
+        obstacle(c, other_too_old);
+    else if (l.cluster != 0 && !c->has_data && l.partitions != c->shard->node->partitions)
         obstacle(c, "the cluster has another number of partitions: give this node the same "
                     "--partitions, and an empty directory");
     else if ((l.cluster != 0 || (l.any && !c->found_wanted)) && !redis_mode_shared(c, l.cluster))
@@ -543,6 +560,11 @@ static const char *name_obstacle(const struct cluster *c, const struct cluster_n
 static void expect(struct cluster *c)
 {
     struct cluster_nodes seen = {0};
+    if (meets_too_old(c)) {
+        c->seen = 0;
+        obstacle(c, other_too_old);
+        return;
+    }
     bool fits = founders_seen(c, &seen);
     const char *otherwise = others_expect_otherwise(c), *twice = name_obstacle(c, &seen);
     uint64_t founders = cluster_founders_hash(c, &seen);

@@ -1,5 +1,5 @@
 /* The cluster log's own replicas, and what its leader proposes, one command after the other:
- *   1. the founding;
+ *   1. the founding; the floor follows (cluster_floor.c), and this release's bit;
  *   2. members that ask to be let in, founders before the others, and those only when the first
  *      owners are placed: so a founder's data has its groups before anybody else can own any;
  *   3. what members say of themselves and the log does not know;
@@ -19,6 +19,7 @@
 #include "cluster/state/cluster_next.h"
 #include "cluster/state/cluster_setting.h"
 #include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "cluster/view/cluster_redis_mode.h"
 #include "wire/version.h"
@@ -336,27 +337,6 @@ static void found_with(const struct cluster *c, const struct node_keyspaces *k, 
     cluster_command_encode(out, &command);
 }
 
-/* A founder that may hold collections switches their feature on before it admits a member, and that
- * of etcd's store, which may be one. So an older build is refused, instead of being sent rows that
- * it cannot read. */
-static bool founds_with_trees(const struct cluster *c, struct buffer *out)
-{
-    const struct cluster_state *s = cluster_newest(c);
-    struct cluster_result result;
-    unsigned members;
-    cluster_state_members(s, &members);
-    uint8_t feature = cluster_state_has_trees(s) ? WIRE_FEATURE_ETCD : WIRE_FEATURE_TYPES;
-    if ((cluster_state_features(s) >> feature & 1) && node_has_field_ttls(c->shard->node))
-        feature = WIRE_FEATURE_FIELD_TTL;
-    if (!node_has_trees(c->shard->node) || (cluster_state_features(s) >> feature & 1) ||
-        members > 0 || cluster_feature_check(s, feature, &result) != 0)
-        return false;
-    const struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = feature}};
-    cluster_command_encode(out, &command);
-    return true;
-}
-
 /* What this node would say of itself. */
 static struct cluster_known self_known(const struct cluster *c)
 {
@@ -478,8 +458,9 @@ static bool member_news(struct cluster *c, const struct cluster_known *k, struct
     if (!cluster_known_there(k) || k->meta.name[0] == 0 || k->meta.cluster != c->id ||
         k->port == 0 || refused_lately(c, k->peer.node) || cluster_seed_lost(s, k->peer.node))
         return false;
-    if (cluster_state_member(s, k->peer.node) != NULL)
-        return update(s, k, out);
+    if (cluster_state_member(s, k->peer.node) !=
+        NULL) /* cluster_floor.c may have raised its record */
+        return !cluster_peer_too_old(&k->peer) && update(s, k, out);
     bool founds = ring_set_has_node(cluster_state_voters(s, &epoch), k->peer.node);
     if (!founds && !placed(s))
         return false;
@@ -529,8 +510,7 @@ static bool forgets(struct slice command)
     return cluster_command_decode(command, &c) == 0 && c.code == CLUSTER_FORGET;
 }
 
-/* Whether all voters answer, and no member is dead or would move the votes back as leader. Builds
- * from before WIRE_FEATURE_PULSE would. */
+/* Whether all voters answer, and no member is dead. */
 static bool votes_may_move(const struct cluster *c, const struct group *g)
 {
     if (c->shard->now_us < c->led_us + VOTER_HEARD_US) /* a new leader takes all for heard */
@@ -542,11 +522,6 @@ static bool votes_may_move(const struct cluster *c, const struct group *g)
     const struct raft_config *config = group_config(g);
     for (unsigned i = 0; i < config->count; i++)
         if (!answers(c, g, config->members[i].id))
-            return false;
-    unsigned count;
-    const struct cluster_member *members = cluster_state_members(cluster_newest(c), &count);
-    for (unsigned i = 0; i < count; i++)
-        if (!(members[i].features >> WIRE_FEATURE_PULSE & 1))
             return false;
     return true;
 }
@@ -589,6 +564,28 @@ static uint64_t keeper(void *ctx, unsigned place, const struct ring_set *to)
     return note.node;
 }
 
+/* A new cluster gets this release's bit before anything is placed, if all founders know it. A
+ * single founder may have data, so its directory decides. */
+static bool founds_finished(const struct cluster *c, struct buffer *out)
+{
+    const struct cluster_state *s = cluster_newest(c);
+    uint64_t epoch;
+    const struct ring_set *founders = cluster_state_voters(s, &epoch);
+    if (ring_map_row(cluster_state_map(s), 0, 0)->owners.count > 0 ||
+        (cluster_state_features(s) & WIRE_BIT(WIRE_FEATURE_RELEASE)) ||
+        (founders->count == 1 && !node_upgrade_finished(c->shard->node)))
+        return false;
+    for (unsigned i = 0; i < founders->count; i++) {
+        const struct cluster_member *m = cluster_state_member(s, founders->list[i].node);
+        if (m == NULL || !(m->features & WIRE_BIT(WIRE_FEATURE_RELEASE)))
+            return false;
+    }
+    const struct cluster_command on = {.code = CLUSTER_FEATURE,
+                                       .feature = {.feature = WIRE_FEATURE_RELEASE}};
+    cluster_command_encode(out, &on);
+    return true;
+}
+
 static void drive(struct cluster *c, struct group *g, bool voters_in_force)
 {
     BUFFER_AUTO struct buffer command = {0};
@@ -600,12 +597,15 @@ static void drive(struct cluster *c, struct group *g, bool voters_in_force)
             propose(c, g, buffer_slice(&command), 0);
         return;
     }
-    if (founds_with_trees(c, &command) ||
-        cluster_libraries_bring(c->shard->node, cluster_newest(c), &command)) {
+    const struct cluster_state *s = cluster_newest(c);
+    unsigned members;
+    cluster_state_members(s, &members);
+    if (members == 0 && !cluster_has_floor(s))
+        return; /* so that an older founder is refused */
+    if (cluster_libraries_bring(c->shard->node, s, &command) || founds_finished(c, &command)) {
         propose(c, g, buffer_slice(&command), 0);
         return;
     }
-    const struct cluster_state *s = cluster_newest(c);
     const struct cluster_limits limits = {
         .moves_per_node = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES_PER_NODE),
         .moves = (unsigned)cluster_setting(s, CLUSTER_SETTING_MOVES),
@@ -622,7 +622,7 @@ static void drive(struct cluster *c, struct group *g, bool voters_in_force)
     bool again = c->idle_epoch != c->newest_epoch || c->idle_dead != dead ||
                  (c->idle_kept_votes && !limits.keep_votes) ||
                  (c->held.count > 0 && c->shard->now_us >= c->planned_us + AGAIN_US);
-    if (node == 0 && again) {
+    if (node == 0 && again && (cluster_has_floor(s) || placed(s))) {
         recovery_list_free(&c->held);
         c->planned_us = c->shard->now_us;
         c->idle_dead = dead;

@@ -126,8 +126,8 @@ static void meta_encode(const struct cluster *c, struct buffer *out)
     const struct cluster_options *o = &c->options;
     uint64_t yields_us = __atomic_load_n(&c->shard->node->yields_us, __ATOMIC_RELAXED);
     bool applying = __atomic_load_n(&c->shard->node->applying, __ATOMIC_RELAXED) > 0;
-    bool draining =
-        applying || __atomic_load_n(&c->draining, __ATOMIC_RELAXED) || c->shard->now_us < yields_us;
+    bool draining = applying || __atomic_load_n(&c->draining, __ATOMIC_RELAXED) ||
+                    c->shard->now_us < yields_us || c->floor.barred;
     bool promised =
         sm_state(&c->phase) == CLUSTER_FOUNDING || sm_state(&c->phase) == CLUSTER_IDENTIFYING;
     bool looked = c->looked && (!cluster_birth_unready(c) || PLANTED(birth_unready_hidden));

@@ -141,23 +141,30 @@ static bool pulses(const struct shard *s, uint64_t node)
     return knows(s, node, WIRE_FEATURE_PULSE);
 }
 
-/* A member that was down at the switch has no fence, so an older build may have been started there.
- * The state has what the member knew before; gossip counts only if it is of the linked process.
+/* The only test of a peer's build. A member that was down when a bit was switched on lacks the mark
+ * in its directory, so an older build may have been started there. Gossip counts only if it is of
+ * the linked process. Until then the link's version shows a build that is not older than this one.
  *
- * A partition may be ahead of the view. Every member knew a feature when it was switched on. So a
- * process that knows less than the state says waits until the cluster log has accepted that. */
+ * A partition may be ahead of the view. Every member knew a bit when it was switched on. So a
+ * process that knows less than its record says gets no entries until the cluster log has accepted
+ * that. */
 static enum groups_fit fit(const struct shard *s, uint64_t node)
 {
-    const struct cluster_state *state = state_of(s);
+    const struct env_ops *ops = s->env->ops;
     const struct cluster_peer *peer = s->view != NULL ? cluster_view_peer(s->view, node) : NULL;
-    bool heard_of = peer != NULL && (s->env->ops->link_boot == NULL ||
-                                     s->env->ops->link_boot(s->env, node) == peer->boot);
-    uint64_t announced = heard_of ? peer->features : 0;
-    if (state != NULL && (cluster_state_features(state) & WIRE_FEATURES_FENCED & ~announced) != 0)
-        return GROUPS_FIT_NONE;
-    if (announced >> WIRE_FEATURE_LARGE & 1) /* the first switched one of the fenced features */
+    if (peer == NULL || peer->features == 0 ||
+        (ops->link_boot != NULL && ops->link_boot(s->env, node) != peer->boot))
+        return ops->link_version == NULL || ops->link_version(s->env, node) >= WIRE_VERSION
+                   ? GROUPS_FIT_ALL
+                   : GROUPS_FIT_REQUESTS;
+    const uint64_t release = WIRE_BIT(WIRE_FEATURE_RELEASE);
+    if (likely(peer->features & release))
         return GROUPS_FIT_ALL;
-    return knows(s, node, WIRE_FEATURE_LARGE) ? GROUPS_FIT_NONE : GROUPS_FIT_UNFENCED;
+    if (!(peer->features & WIRE_BIT(WIRE_FEATURE_FLOOR)) ||
+        (cluster_state_features(s->view->state) & release))
+        return GROUPS_FIT_STATE;
+    const struct cluster_member *m = cluster_state_member(s->view->state, node);
+    return m != NULL && (m->features & release) ? GROUPS_FIT_LOG : GROUPS_FIT_ALL;
 }
 
 const struct groups_cluster cluster_of_groups = {

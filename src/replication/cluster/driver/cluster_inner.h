@@ -10,6 +10,7 @@
  *   cluster_ask.c      commands brought to the log, states brought to who lacks them
  *   cluster_spread.c   whether the others have a state
  *   cluster_trust.c    whether this node's state is current
+ *   cluster_floor.c    switches on the features that the gate waits for
  *   cluster_drive.c    what the log's leader proposes; the log's own replicas
  *   cluster_votes.c    which of the log's voters do not work
  *   cluster_verify.c   whether this node's replicas work, after a start
@@ -221,6 +222,15 @@ struct cluster {
         uint64_t epoch;     /* of its answer; 0: none */
     } probe;
 
+    struct { /* cluster_floor.c */
+        struct cluster_proposal proposal;
+        bool busy, barred;
+        uint64_t asked;     /* the bit that is proposed; 0: a member's record is */
+        uint64_t on, epoch; /* the log has said that these bits are on as of that epoch */
+        uint64_t again_us;
+        uint64_t told_us; /* since when it reaches a majority of the voters; 0: it does not */
+    } floor;
+
     /* whether replicas work */
     struct cluster_votes votes;
     bool unverified;
@@ -397,6 +407,10 @@ void cluster_spread_turn(struct cluster *c);
 /* --- cluster_trust.c --- */
 
 void cluster_trust_turn(struct cluster *c);
+
+/* --- cluster_floor.c --- */
+
+void cluster_floor_turn(struct cluster *c);
 
 /* --- cluster_votes.c --- */
 

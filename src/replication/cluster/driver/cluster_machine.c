@@ -49,44 +49,12 @@ void cluster_newest_take(struct cluster *c, struct slice bytes, uint64_t epoch)
     cluster_wake(c);
 }
 
-/* With these features on, no older build can be a member. */
 void cluster_mark_directory(struct cluster *c, const struct cluster_state *s)
 {
-    const uint64_t newer = UINT64_C(1) << WIRE_FEATURE_TYPES | UINT64_C(1) << WIRE_FEATURE_HOMES |
-                           UINT64_C(1) << WIRE_FEATURE_NUMBERS |
-                           UINT64_C(1) << WIRE_FEATURE_SIBLINGS |
-                           UINT64_C(1) << WIRE_FEATURE_HISTORY;
-    if (cluster_state_features(s) & newer)
+    if (cluster_state_has_trees(s))
         shard_upgrade_directory(c->shard);
-    if (cluster_state_features(s) >> WIRE_FEATURE_FIELD_TTL & 1)
-        shard_upgrade_for_field_ttls(c->shard);
-    if (cluster_state_features(s) & WIRE_FEATURES_FENCED)
-        shard_fence_directory(c->shard);
-    if (cluster_state_features(s) >> WIRE_FEATURE_MAXSIZE & 1)
-        shard_fence_for_size_limits(c->shard);
-    if (cluster_state_features(s) >> (WIRE_FEATURE_MAXSIZE + 1) != 0)
-        shard_fence_above_46(c->shard);
-}
-
-/* Not CLUSTER_FEATURE, which may yet be refused. */
-static bool fences(struct slice command)
-{
-    return command.len >= 2 && command.data[1] >= CLUSTER_LIBRARIES;
-}
-
-static bool sets_size_limit(struct slice command)
-{
-    return command.len >= 2 && command.data[1] == CLUSTER_MAXSIZE;
-}
-
-static bool row_fences(uint32_t keyspace, struct slice key, const struct record *record)
-{
-    struct cluster_state *state = NULL;
-    bool fenced = keyspace == ROW_KEYSPACE_CLUSTER &&
-                  cluster_state_decode(record->value, &state) == 0 &&
-                  (cluster_state_features(state) & WIRE_FEATURES_FENCED) != 0;
-    cluster_state_free(state);
-    return fenced;
+    if (cluster_state_features(s) & WIRE_BIT(WIRE_FEATURE_RELEASE))
+        shard_finish_upgrade(c->shard, true);
 }
 
 /* --- the machine --- */
@@ -225,9 +193,6 @@ void cluster_machine_init(struct cluster *c)
         .prepare = machine_prepare,
         .apply = machine_apply,
         .loaded = machine_loaded,
-        .fences = fences,
-        .row_fences = row_fences,
-        .sets_size_limit = sets_size_limit,
     };
     c->load_wanted = true;
 }

@@ -11,6 +11,7 @@
 #include "base/reader.h"
 #include "base/status.h"
 #include "cluster/driver/cluster_inner.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "node/timing.h"
 #include "wire/version.h"
@@ -73,13 +74,6 @@ static struct message_cluster_report report_of(const struct cluster *c, uint64_t
     return k != NULL ? k->report : (struct message_cluster_report){0};
 }
 
-static bool knows_feature(const struct cluster *c, uint64_t node)
-{
-    const struct cluster_peer *peer = cluster_view_peer(c->view, node);
-    return node == c->options.self ||
-           (peer != NULL && (peer->features >> WIRE_FEATURE_REBUILD_LOG & 1));
-}
-
 static void ask(struct cluster *c, uint64_t node, uint64_t base, struct slice lost)
 {
     struct raft_message m = {
@@ -94,8 +88,7 @@ static void survey(struct cluster *c)
     unsigned count;
     const struct cluster_member *members = cluster_state_members(cluster_newest(c), &count);
     for (const struct cluster_member *m = members; m < members + count; m++)
-        if (m->id != c->options.self && cluster_look_live(c->view, m->id) &&
-            knows_feature(c, m->id))
+        if (m->id != c->options.self && cluster_look_live(c->view, m->id))
             ask(c, m->id, 0, slice_make(NULL, 0));
 }
 
@@ -206,8 +199,8 @@ static int judge_survivor(const struct cluster *c, struct cluster_rebuild_log *r
     uint64_t epoch;
     if (how != CLUSTER_ALIVE && how != CLUSTER_SUSPECT)
         return say(c, r, ST_DENIED, node, "is not alive: start it, or name it as lost too");
-    if (!knows_feature(c, node))
-        return say(c, r, ST_VERSION, node, "can't rebuild the cluster log: upgrade it first");
+    if (cluster_peer_too_old(cluster_view_peer(c->view, node)))
+        return say(c, r, ST_VERSION, node, CLUSTER_TOO_OLD_TEXT);
     if (report.asked_us < r->begun_us)
         return say(c, r, ST_AGAIN, node, "does not answer: see CLUSTER LINKS");
     if (report.flags & REPORT_UNWRITABLE)

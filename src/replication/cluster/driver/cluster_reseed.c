@@ -110,7 +110,7 @@ bool cluster_reseed_hides(const struct cluster *c, uint64_t node)
         return true; /* the next view shows which nodes are lost */
     /* An older build would take the state. And a seed may yet be given up. */
     return cluster_seed_lost(s, node) &&
-           (k == NULL || !(k->meta.features >> WIRE_FEATURE_REBUILD_LOG & 1) ||
+           (k == NULL || !(k->meta.features >> WIRE_FEATURE_FLOOR & 1) ||
             (cluster_is_seed(s) && !cluster_reseed_started(c)));
 }
 

@@ -34,6 +34,7 @@
 #include "cluster/state/cluster_dead.h"
 #include "cluster/state/cluster_numbers.h"
 #include "cluster/state/cluster_setting.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "group/quorums.h"
 #include "node/timing.h"
@@ -160,6 +161,7 @@ void cluster_shard_view(struct cluster_shard *cs, struct cluster_view *view)
         warn_fragile(old->state, view->state);
     groups_set_timeout(s->node->groups[s->id], view->election_ms,
                        cluster_state_features(view->state) >> WIRE_FEATURE_ELECTION_TIMEOUT & 1);
+    groups_set_gate(s->node->groups[s->id], !cluster_has_floor(view->state));
     groups_set_epoch(s->node->groups[s->id], cluster_state_epoch(view->state));
     cluster_view_unref(old);
 }
@@ -399,8 +401,7 @@ static void change_members(struct cluster_shard *cs, unsigned partition, const s
 
 /* The configuration in force has the target as a learner, so nothing depends on it yet. The row
  * alone does not show that: it may have come back from RING_JOINT after the members had changed.
- * The delay spares a copy whose target only restarts. It also paces the retries of an older build
- * that leads the cluster log, and begins the same move again. */
+ * The delay spares a copy whose target only restarts. */
 static void give_up_on(struct cluster_shard *cs, unsigned partition, const struct ring_row *row,
                        const struct group *g, uint64_t target)
 {

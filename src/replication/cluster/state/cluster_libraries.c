@@ -92,16 +92,12 @@ bool cluster_libraries_bring(const struct node *node, const struct cluster_state
                              struct buffer *out)
 {
     BUFFER_AUTO struct buffer change = {0};
-    struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_FUNCTIONS}};
     if (node->libraries.len == 0 || s->libraries_epoch != 0 || s->member_count > 0)
         return false;
-    if (is_on(s)) {
-        buffer_append_u8(&change, LIBRARIES_APPEND);
-        buffer_append_slice(&change, buffer_slice(&node->libraries));
-        command = (struct cluster_command){.code = CLUSTER_LIBRARIES,
-                                           .libraries = {.change = buffer_slice(&change)}};
-    }
+    buffer_append_u8(&change, LIBRARIES_APPEND);
+    buffer_append_slice(&change, buffer_slice(&node->libraries));
+    const struct cluster_command command = {.code = CLUSTER_LIBRARIES,
+                                            .libraries = {.change = buffer_slice(&change)}};
     cluster_command_encode(out, &command);
     return true;
 }

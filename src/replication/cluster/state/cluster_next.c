@@ -10,7 +10,6 @@
 #include "ring/diff.h"
 #include "ring/placement.h"
 #include "ring/slot.h"
-#include "wire/version.h"
 
 static uint64_t keeper(const struct cluster_limits *limits, unsigned place,
                        const struct ring_set *to)
@@ -392,21 +391,6 @@ static bool next_place(struct next *n, unsigned layer, struct cluster_command *c
     return true;
 }
 
-/* Before anything is placed, in a cluster whose members all know it: there has been no other build
- * that somebody may want to go back to. */
-static bool next_feature(const struct cluster_state *s, struct cluster_command *c)
-{
-    uint64_t wanted = UINT64_C(1) << WIRE_FEATURE_FIRST & ~s->features;
-    for (unsigned i = 0; i < s->member_count; i++)
-        wanted &= s->members[i].features;
-    for (unsigned i = 0; i < ring_map_partitions(s->map); i++)
-        if (ring_map_row(s->map, 0, i)->owners.count > 0)
-            return false;
-    c->code = CLUSTER_FEATURE;
-    c->feature.feature = WIRE_FEATURE_FIRST;
-    return wanted != 0;
-}
-
 /* Who goes there, with the replicas that they have. */
 static struct ring_set set_of(const struct ring_row *row, const struct placement_row *to)
 {
@@ -519,7 +503,7 @@ static bool next_of_layers(struct next *n, struct cluster_command *c, struct buf
             continue;
         if (!cluster_next_rows(n->s, n->limits->dead, layer, n->rows) || founding(n->s))
             return false;
-        if (next_feature(n->s, c) || next_place(n, layer, c, places))
+        if (next_place(n, layer, c, places))
             return true;
         find_move(n, layer);
     }

@@ -16,6 +16,7 @@
 #include "cluster/status/cluster_tls.h"
 #include "cluster/status/cluster_waiting.h"
 #include "cluster/view/cluster_backups.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "cluster/view/cluster_redis_mode.h"
 #include "ring/slot.h"
@@ -608,6 +609,22 @@ static void step_certificate_files(const struct cluster_facts *f, struct cluster
                  c.unusable_at != 0 ? cluster_look_name(f->view, c.unusable_at) : "");
 }
 
+/* Only once every member runs this release, so that the command would be accepted. */
+static void steps_finish(const struct cluster_facts *f, struct cluster_health *h)
+{
+    if (node_upgrade_finished(f->node) || node_loading(f->node))
+        return;
+    if (cluster_view_clustered(f->view) &&
+        (h->risks == NULL || cluster_gate_closed(f->view) ||
+         cluster_state_member_without(f->view->state, WIRE_FEATURE_RELEASE) != NULL))
+        return;
+    set_command(
+        add_step(h, 0, "finish the upgrade, which ends the way back to " WIRE_FLOOR_RELEASE),
+        "CLUSTER FINISH-UPGRADE", "");
+    for (const char *const *awaited = wire_awaited; *awaited != NULL; awaited++)
+        add_step(h, 0, "until then, %s", *awaited);
+}
+
 void cluster_advise(const struct cluster_facts *f, struct env *links, struct cluster_health *h)
 {
     char text[CLUSTER_REASON_BYTES], build[CLUSTER_REASON_BYTES];
@@ -650,6 +667,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, 0, "%s", text);
     if (h->risks != NULL)
         steps_spread(f, h);
+    steps_finish(f, h);
     if (h->steps_omitted > 0)
         snprintf(h->steps[h->step_count++].text, CLUSTER_REASON_BYTES,
                  "ask for the status again after these steps: it has %u more", h->steps_omitted);

@@ -17,6 +17,7 @@
 #include "cluster/status/cluster_tls.h"
 #include "cluster/status/cluster_tolerance.h"
 #include "cluster/view/cluster_backups.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "node/cold_file.h"
 #include "ring/slot.h"
@@ -316,6 +317,19 @@ static bool is_log_voter(const struct cluster_view *view)
     return ring_set_has_node(cluster_state_voters(view->state, &epoch), view->self);
 }
 
+static void judge_gate(const struct cluster_view *view, struct cluster_health *h)
+{
+    char why[CLUSTER_REASON_BYTES];
+    uint64_t old = cluster_member_too_old(view);
+    if (cluster_gate_closed(view)) {
+        cluster_gate_why(view, why);
+        add_reason(h, "down", "%s", why);
+    } else if (old != 0) {
+        add_reason(h, "degraded", "node %s runs 0.6.0 or older, and takes no part: upgrade it",
+                   cluster_look_name(view, old));
+    }
+}
+
 static void judge_cluster(const struct cluster_facts *f, struct env *links,
                           struct cluster_health *h)
 {
@@ -330,6 +344,7 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
     h->recovery = recovery_notes_list(f->node->recovery_notes, f->now_us);
     if (view->trouble != NULL)
         add_reason(h, "degraded", "%s", view->trouble);
+    judge_gate(view, h);
     bool hit = t->isolated && cluster_unserved(t) > 0;
     if (hit)
         judge_isolated(f, links, h);

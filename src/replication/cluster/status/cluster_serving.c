@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/state/cluster_numbers.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "ring/slot.h"
 
@@ -103,7 +104,12 @@ static const char *own_fault(const struct cluster_facts *f)
 
 bool cluster_serving(const struct cluster_facts *f, struct env *links, char *why, size_t why_bytes)
 {
+    char gate[CLUSTER_REASON_BYTES];
     const char *fault = own_fault(f);
+    if (fault == NULL && cluster_view_clustered(f->view) && cluster_gate_closed(f->view)) {
+        cluster_gate_why(f->view, gate);
+        fault = gate;
+    }
     if (fault != NULL) {
         snprintf(why, why_bytes, "%s", fault);
         return false;

@@ -107,6 +107,12 @@ static uint64_t real_link_boot(struct env *env, uint64_t node)
     return peers != NULL ? peers_link_boot(peers, node) : 0;
 }
 
+static uint16_t real_link_version(struct env *env, uint64_t node)
+{
+    const struct peers *peers = of_env(env)->shared->peers;
+    return peers != NULL ? peers_link_version(peers, node) : 0;
+}
+
 static enum env_tls real_tls(struct env *env, uint64_t node)
 {
     const struct shard_thread *t = of_env(env);
@@ -234,6 +240,7 @@ const struct env_ops shard_env_ops = {
     .backlog = real_backlog,
     .link = real_link,
     .link_boot = real_link_boot,
+    .link_version = real_link_version,
     .tls = real_tls,
     .log_room = real_log_room,
     .log_lack = real_log_lack,

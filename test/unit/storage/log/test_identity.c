@@ -6,6 +6,7 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "base/status.h"
 #include "log/identity.h"
 #include "sim/world/disk.h"
@@ -21,13 +22,13 @@ static const struct identity sample = {
     .clock_max = UINT64_MAX,
 };
 
-static const char sample_text[] = "torc-identity 1\n"
+static const char sample_text[] = "torc-identity 6\n"
                                   "cluster=000102030405060708090a0b0c0d0eff\n"
                                   "node=1122334455667788\n"
                                   "log=000000000000002a\n"
                                   "log-ready=1\n"
                                   "actor=0000000000000007\n"
-                                  "boot=5c2c7a4e-0000-4a1b-9a5f-000000000001\n"
+                                  "boot=5c2c7a4e-0000-4a1b-9a5f-000000000001-v1\n"
                                   "clean=1\n"
                                   "durable=0\n"
                                   "clock=ffffffffffffffff\n";
@@ -56,73 +57,57 @@ static void test_text(void **state)
     assert_same(&id, &sample);
 }
 
-static void test_upgraded(void **state)
+/* The sample as a release has stored it. */
+static struct identity stored(unsigned version, const char *suffix)
 {
     BUFFER_AUTO struct buffer text = {0};
-    struct identity id = sample;
-    id.upgraded = true;
-    identity_encode(&text, &id);
-    assert_memory_equal(text.data, "torc-identity 2\n", 16);
-    id.upgraded = false;
+    struct identity id;
+    const char *fields = strchr(sample_text, '\n'), *boot_end = strstr(sample_text, "-v1");
+    buffer_printf(&text, "torc-identity %u%.*s%s%s", version, (int)(boot_end - fields), fields,
+                  suffix, boot_end + strlen("-v1"));
+    buffer_printf(&text, "crc=%08x\n", crc32c(0, text.data, text.len));
     assert_int_equal(identity_decode(buffer_slice(&text), &id), 0);
-    assert_true(id.upgraded);
     assert_same(&id, &sample);
+    return id;
 }
 
-/* In any order of marks the text says exactly those, in the versions that 43ac933f reads. */
+static void expect_written(struct identity id, char version, bool upgraded, bool field_ttls)
+{
+    BUFFER_AUTO struct buffer text = {0};
+    identity_encode(&text, &id);
+    assert_int_equal(text.data[strlen("torc-identity ")], version);
+    assert_int_equal(identity_decode(buffer_slice(&text), &id), 0);
+    assert_same(&id, &sample);
+    assert_int_equal(id.upgraded, upgraded);
+    assert_int_equal(id.field_ttls, field_ttls);
+    assert_int_equal(id.unfinished, version == '5');
+}
+
+static void test_released_versions_become_5_with_their_marks(void **state)
+{
+    expect_written(stored(1, ""), '5', false, false);
+    expect_written(stored(2, ""), '5', true, false);
+    for (unsigned version = 3; version <= 5; version++) {
+        expect_written(stored(version, "-v1"), '5', false, false);
+        expect_written(stored(version, "-v2"), '5', true, false);
+        expect_written(stored(version, ""), '5', true, true);
+    }
+}
+
 static void test_marks(void **state)
 {
-    static const char *const heads[] = {"torc-identity 2\n", "torc-identity 3\n",
-                                        "torc-identity 3\n"};
-    for (unsigned first = 0; first <= IDENTITY_FIELD_TTLS; first++) {
-        for (unsigned second = 0; second <= IDENTITY_FIELD_TTLS; second++) {
-            BUFFER_AUTO struct buffer text = {0};
-            struct identity id = sample;
-            assert_true(identity_mark(&id, first));
-            assert_int_equal(identity_mark(&id, second),
-                             first != second && first != IDENTITY_FIELD_TTLS);
-            identity_encode(&text, &id);
-            assert_memory_equal(text.data, heads[first > second ? first : second], 16);
-            assert_int_equal(identity_decode(buffer_slice(&text), &id), 0);
-            assert_int_equal(id.upgraded, first != IDENTITY_FENCED || second != IDENTITY_FENCED);
-            assert_int_equal(id.fenced, first != IDENTITY_UPGRADED || second != IDENTITY_UPGRADED);
-            assert_int_equal(id.field_ttls,
-                             first == IDENTITY_FIELD_TTLS || second == IDENTITY_FIELD_TTLS);
-            assert_same(&id, &sample);
-        }
-    }
-}
-
-static void test_size_limits_keep_the_other_marks(void **state)
-{
-    for (unsigned mark = 0; mark <= IDENTITY_FIELD_TTLS; mark++) {
-        BUFFER_AUTO struct buffer text = {0};
-        struct identity id = sample;
-        assert_true(identity_mark(&id, mark));
-        assert_true(identity_mark(&id, IDENTITY_SIZE_LIMITS));
-        identity_encode(&text, &id);
-        assert_memory_equal(text.data, "torc-identity 4\n", 16);
-        assert_int_equal(identity_decode(buffer_slice(&text), &id), 0);
-        assert_true(id.size_limits && id.fenced);
-        assert_int_equal(id.upgraded, mark != IDENTITY_FENCED);
-        assert_int_equal(id.field_ttls, mark == IDENTITY_FIELD_TTLS);
-    }
-}
-
-static void test_version_5_keeps_the_other_marks(void **state)
-{
-    for (unsigned mark = 0; mark <= IDENTITY_FIELD_TTLS; mark++) {
-        BUFFER_AUTO struct buffer text = {0};
-        struct identity id = sample;
-        assert_true(identity_mark(&id, mark));
-        assert_true(identity_mark(&id, IDENTITY_ABOVE_46));
-        identity_encode(&text, &id);
-        assert_memory_equal(text.data, "torc-identity 5\n", 16);
-        assert_int_equal(identity_decode(buffer_slice(&text), &id), 0);
-        assert_false(identity_mark(&id, IDENTITY_ABOVE_46));
-        assert_int_equal(id.upgraded, mark != IDENTITY_FENCED);
-        assert_int_equal(id.field_ttls, mark == IDENTITY_FIELD_TTLS);
-    }
+    struct identity id = stored(1, "");
+    assert_true(identity_mark(&id, IDENTITY_FINISHED));
+    assert_false(identity_mark(&id, IDENTITY_FINISHED));
+    expect_written(id, '6', false, false);
+    assert_true(identity_mark(&id, IDENTITY_UPGRADED));
+    expect_written(id, '6', true, false);
+    assert_true(identity_mark(&id, IDENTITY_UNFINISHED));
+    expect_written(id, '5', true, false);
+    id = stored(1, "");
+    assert_true(identity_mark(&id, IDENTITY_FIELD_TTLS));
+    assert_false(identity_mark(&id, IDENTITY_UPGRADED));
+    expect_written(id, '5', true, true);
 }
 
 static void test_every_damage_is_noticed(void **state)
@@ -147,7 +132,7 @@ static void test_every_damage_is_noticed(void **state)
 static void test_newer_and_foreign(void **state)
 {
     struct identity id;
-    assert_int_equal(identity_decode(slice_str("torc-identity 6\nanything\n"), &id), ST_VERSION);
+    assert_int_equal(identity_decode(slice_str("torc-identity 7\nanything\n"), &id), ST_VERSION);
     assert_int_equal(identity_decode(slice_str("torc-identity 0\n"), &id), ST_CORRUPT);
     assert_int_equal(identity_decode(slice_str("torc-identity 01\n"), &id), ST_CORRUPT);
     assert_int_equal(identity_decode(slice_str("# a configuration\nport=7400\n"), &id), ST_CORRUPT);
@@ -237,10 +222,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_text),
-        cmocka_unit_test(test_upgraded),
+        cmocka_unit_test(test_released_versions_become_5_with_their_marks),
         cmocka_unit_test(test_marks),
-        cmocka_unit_test(test_size_limits_keep_the_other_marks),
-        cmocka_unit_test(test_version_5_keeps_the_other_marks),
         cmocka_unit_test(test_every_damage_is_noticed),
         cmocka_unit_test(test_newer_and_foreign),
         cmocka_unit_test(test_save_is_atomic),
