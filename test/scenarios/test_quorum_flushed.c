@@ -126,17 +126,10 @@ static void flush_by(uint64_t stamp)
     hear();
 }
 
-static void switch_on(void)
-{
-    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_FLUSHES}};
-    rig_obey(&rig, &on);
-}
-
 /* A write that survives the second flush reaches node 3 before that node knows of the first. */
 static void test_outlived_unheard(void **state)
 {
     rig_start_quorum(&rig, 70, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
     deaf = 1u << 3;
     flush_by(1);
@@ -161,7 +154,6 @@ static void test_forgotten_flush(void **state)
         struct cluster_state *before, *after;
         rig.often_flush = true; /* so that the replica's state survives the crash */
         rig_start_quorum(&rig, 71, 3);
-        switch_on();
         cluster_state_encode(&bytes, rig.state);
         assert_int_equal(cluster_state_decode(buffer_slice(&bytes), &before), 0);
         struct client *c = client_in_quorum(&rig, 1);
@@ -219,7 +211,6 @@ static void test_down_has_nothing_to_move(void **state)
     BUFFER_AUTO struct buffer bytes = {0};
     struct cluster_state *before, *after;
     rig_start_quorum(&rig, 79, 3);
-    switch_on();
     cluster_state_encode(&bytes, rig.state);
     assert_int_equal(cluster_state_decode(buffer_slice(&bytes), &before), 0);
     struct client *c = client_in_quorum(&rig, 1);
@@ -270,7 +261,6 @@ static void test_rows_wait_for_stamps_only(void **state)
 static void test_moves_on_a_short_disk(void **state)
 {
     rig_start_quorum(&rig, 74, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
     uint32_t before = incarnation();
     client_expect(c, "AT all SET a 1\r\nAT all SET b 1", "+OK\r\n+OK\r\n");
@@ -290,7 +280,6 @@ static void test_flush_after_wrong_clocks(void **state)
 {
     static const int64_t ahead_us = 600000000;
     rig_start_quorum(&rig, 73, 3);
-    switch_on();
     for (unsigned i = 1; i <= 3; i++)
         sim_clock_step(process_clock(rig.p[i]), world_now_us(rig.world), ahead_us);
     rig_run(&rig, 5000000);
@@ -314,7 +303,6 @@ static void test_moves_and_flushes(void **state)
         .quorum_create = {.name = slice_str("other"), .replicas = 3}};
     struct cluster_command flush = {.code = CLUSTER_QUORUM_FLUSH};
     rig_start_quorum(&rig, 75, 3);
-    switch_on();
     rig_obey(&rig, &create);
     hear();
     struct client *c = client_in_quorum(&rig, 1);
@@ -339,7 +327,6 @@ static void test_moves_and_flushes(void **state)
 static void test_moves_are_waited_for(void **state)
 {
     rig_start_quorum(&rig, 76, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1);
     client_expect(c, "MSET a 1 n 5", "+OK\r\n");
     rig_run(&rig, 1000000);
@@ -356,7 +343,6 @@ static void test_writes_beat_what_is_moved(void **state)
 {
     static const int64_t ahead_us = 400000;
     rig_start_quorum(&rig, 81, 3);
-    switch_on();
     sim_clock_step(process_clock(rig.p[3]), world_now_us(rig.world), ahead_us);
     rig_run(&rig, 1000000);
     struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
@@ -381,7 +367,6 @@ static void test_writes_beat_what_is_moved(void **state)
 static void test_under_way(void **state)
 {
     rig_start_quorum(&rig, 82, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 3), *d = client_in_quorum(&rig, 3);
     client_expect(c, "AT all SET n 5", "+OK\r\n");
     deaf = 1u << 3;
@@ -455,7 +440,6 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
     struct cluster_state *before, *after;
     rig.often_flush = true;
     rig_start_quorum(&rig, 77, 3);
-    switch_on();
     cluster_state_encode(&bytes, rig.state);
     assert_int_equal(cluster_state_decode(buffer_slice(&bytes), &before), 0);
     struct client *c = client_in_quorum(&rig, 1);
@@ -497,7 +481,7 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
     rig.often_flush = false;
 }
 
-/* The client disconnects after FLUSHDB has switched the feature on. The flush still happens. */
+/* The client disconnects before the cluster log has answered. The flush still happens. */
 static void test_flush_without_client(void **state)
 {
     rig_start_quorum(&rig, 78, 3);
@@ -505,8 +489,7 @@ static void test_flush_without_client(void **state)
     uint32_t before = incarnation();
     client_expect(c, "SET a 1", "+OK\r\n");
     client_send(c, "FLUSHDB\r\n", 9);
-    for (unsigned n = 0; n < 1000 && !stamps_on(); n++)
-        rig_run(&rig, 100);
+    rig_run(&rig, 100);
     assert_int_equal(incarnation(), before);
     client_free(c);
     rig_run(&rig, 1000000);
@@ -525,7 +508,6 @@ static void on_held(struct group_hold *h, int st)
 static void test_moves_are_no_backup(void **state)
 {
     rig_start_quorum(&rig, 72, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1);
     client_expect(c, "MSET a 1 b 1 c 1 d 1 e 1 f 1", "+OK\r\n");
     rig_run(&rig, 1000000);

@@ -11,6 +11,7 @@
 #include "cluster/driver/cluster_spread.h"
 #include "cluster/state/cluster_next.h"
 #include "handlers/fake_fixture.h"
+#include "wire/version.h"
 
 #define FAKE_SELF     UINT64_C(0x1111000000000001)
 #define FAKE_CLUSTER  UINT64_C(0xc1)
@@ -95,33 +96,12 @@ static inline void fake_add(unsigned n)
                 .client_port = (uint16_t)(7400 + 10 * n),
                 .peer_port = (uint16_t)(7401 + 10 * n),
                 .weight = 100,
-                .features = cluster_state_features(fake_state),
+                .features = wire_versions.features,
                 .version_min = 1,
                 .version_max = 1},
     };
     assert_int_equal(fake_apply(&c).st, 0);
     fake_reach[n] = CLUSTER_ALIVE;
-}
-
-/* All members know these features from now on. */
-static inline void fake_features(uint64_t features)
-{
-    unsigned count;
-    const struct ring_member *members = ring_map_members(cluster_state_map(fake_state), &count);
-    for (unsigned i = 0; i < count; i++) {
-        struct cluster_command c = {
-            .code = CLUSTER_UPDATE,
-            .update = {.node = members[i].id,
-                       .host = slice_str(members[i].host),
-                       .client_port = members[i].client_port,
-                       .peer_port = members[i].peer_port,
-                       .version_min = 1,
-                       .version_max = 1,
-                       .features = features},
-        };
-        assert_int_equal(fake_apply(&c).st, 0);
-    }
-    fake_publish();
 }
 
 /* What the driver does by itself, until a move would begin (moves 0) or all are begun. */
@@ -155,6 +135,10 @@ static inline void fake_found(unsigned members)
     assert_int_equal(fake_apply(&c).st, 0);
     for (unsigned i = 0; i < members; i++)
         fake_add(i);
+    for (uint64_t left = WIRE_FLOOR | WIRE_BIT(WIRE_FEATURE_RELEASE); left != 0; left &= left - 1) {
+        c = (struct cluster_command){CLUSTER_FEATURE, .feature = {(uint8_t)__builtin_ctzll(left)}};
+        assert_int_equal(fake_apply(&c).st, 0);
+    }
     fake_drive(0);
     for (unsigned p = 0; p < node->node->places; p++)
         node->node->parts[p].leader_found = 1;

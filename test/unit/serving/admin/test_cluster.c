@@ -2,7 +2,6 @@
  * refused. */
 #include "cluster/status/cluster_health.h"
 #include "handlers/fake_cluster.h"
-#include "wire/version.h"
 
 /* --- alone --- */
 
@@ -451,7 +450,6 @@ static void test_log_lost(void **state)
         "CLUSTER ZONE n2 x",
         "CLUSTER SET moves 3",
         "CLUSTER UNSET moves",
-        "CLUSTER FEATURE 10",
     };
     fake_reach[1] = CLUSTER_SUSPECT; /* may answer */
     fake_reach[2] = CLUSTER_DEAD;
@@ -514,7 +512,6 @@ struct stepped {
 static bool disconnect_after(void **state, const struct stepped *command, unsigned steps)
 {
     setup_three(state);
-    fake_features(wire_versions.features);
     node->unlinked = fake_member(2); /* so REMOVE waits for the verdict of gossip */
     fake_log.holds = fake_log.unseen = true;
     ask(client, command->line);
@@ -610,41 +607,12 @@ static void test_settings(void **state)
     assert_string_equal(cluster_state_setting(fake_state, "move-rate-bytes"), "2MiB");
 }
 
-/* Who does not want such keyspaces can forbid them, and the feature with them. */
-static void test_feature_quorum(void **state)
+/* Scripts for earlier releases switch on features that the floor has by now. */
+static void test_feature(void **state)
 {
-    fake_expect(client, "CLUSTER SET quorum-keyspaces 1\r\nCLUSTER SET quorum-keyspaces no\r\n",
-                "-ERR quorum-keyspaces is yes or no\r\n+OK\r\n");
-    unsigned proposed = (unsigned)fake_log.proposed;
-    expect_in("CLUSTER FEATURE 12", "-ERR keyspaces of MODE quorum are forbidden in this cluster");
-    assert_int_equal(fake_log.proposed, proposed);
-    fake_expect(client, "CLUSTER SET quorum-keyspaces yes\r\nCLUSTER FEATURE 12\r\n",
-                "+OK\r\n-ERR node n1 does not know feature 12: upgrade it first\r\n");
-    fake_features(UINT64_C(1) << WIRE_FEATURE_QUORUM);
-    fake_expect(client, "CLUSTER FEATURE 12\r\n", "+OK\r\n");
-    fake_expect(client, "CLUSTER FEATURE 12\r\n", "-ERR feature 12 is on already\r\n");
-    struct cluster_command older = {.code = CLUSTER_ADD,
-                                    .add = {.node = fake_member(3),
-                                            .name = slice_str("n4"),
-                                            .host = slice_str("10.0.0.1"),
-                                            .version_min = 1,
-                                            .version_max = 1}};
-    assert_string_equal(fake_apply(&older).why,
-                        "the cluster uses features that this version does not know (1000)");
-}
-
-/* What nodes only tell one another of can't be switched on, as there would be no way back. */
-static void test_feature_told(void **state)
-{
-    static const char *const told[] = {"CLUSTER FEATURE 13", "CLUSTER FEATURE 14",
-                                       "CLUSTER FEATURE 15", "CLUSTER FEATURE 19"};
-    fake_features(UINT64_MAX);
-    unsigned proposed = (unsigned)fake_log.proposed;
-    for (size_t i = 0; i < ARRAY_SIZE(told); i++)
-        expect_in(told[i], "needs no switching on");
-    expect_in("CLUSTER FEATURE 17", "-ERR feature 17 is the setting peer-tls");
-    assert_int_equal(fake_log.proposed, proposed);
-    fake_expect(client, "CLUSTER FEATURE 18\r\n", "+OK\r\n");
+    fake_expect(client, "CLUSTER FEATURE 12\r\nCLUSTER FEATURE 25\r\n", "+OK\r\n+OK\r\n");
+    expect_in("CLUSTER FEATURE 13", "-ERR feature 13 can't be switched on");
+    assert_int_equal(fake_log.proposed, 0);
 }
 
 /* --- leaders --- */
@@ -705,8 +673,7 @@ int main(void)
         THREE(test_client_gone),
         cmocka_unit_test(test_client_gone_at_each_step),
         THREE(test_settings),
-        THREE(test_feature_quorum),
-        THREE(test_feature_told),
+        THREE(test_feature),
         THREE(test_transfer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

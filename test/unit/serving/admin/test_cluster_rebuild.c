@@ -1,11 +1,9 @@
 /* What status, CLUSTER REMOVE and CLUSTER REBUILD say about partitions without a majority. */
 #include "handlers/fake_relay.h"
-#include "wire/version.h"
 
 static void create(const char *line)
 {
     node->group->relay = &part_ops;
-    fake_features(wire_versions.features);
     expect_begin(ask_text(line), "+OK");
 }
 
@@ -41,7 +39,6 @@ static void check_rebuilds_stalled(void)
     expect_not_in("CLUSTER STATUS", "CLUSTER REMOVE");
     expect_in("CLUSTER REBUILD", "partitions\r\n*1\r\n*10\r\n$9\r\npartition\r\n:9\r\n");
     expect_in("CLUSTER REBUILD", "latest writes");
-    fake_features(UINT64_C(1) << WIRE_FEATURE_REBUILD);
     expect_in("CLUSTER REBUILD n3 FORCE", "+OK: 1 partition is being rebuilt");
     const struct ring_map *map = cluster_state_map(fake_state);
     assert_int_equal(ring_map_row(map, 0, 9)->stage, RING_REBUILD);
@@ -209,9 +206,6 @@ static void test_many_are_checked_together(void **state)
 /* Sends the command, whose first batch then waits for fake_log_answer(). */
 static void begin_held(const char *line)
 {
-    struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_REBUILD}};
-    assert_int_equal(fake_apply(&on).st, 0);
-    fake_publish();
     fake_log.holds = true;
     fake_expect(client, line, "");
     fake_log.holds = false;

@@ -3,7 +3,6 @@
 #include "cluster/status/cluster_usage.h"
 #include "handlers/fake_relay.h"
 #include "ring/slot.h"
-#include "wire/version.h"
 
 #define MEMBERS          4
 #define BYTES            INT64_C(1000)
@@ -47,11 +46,6 @@ static int setup_home(void **state)
 {
     setup(state);
     fake_found(MEMBERS);
-    fake_features(UINT64_C(1) << WIRE_FEATURE_HOMES | UINT64_C(1) << WIRE_FEATURE_RESHARD |
-                  UINT64_C(1) << WIRE_FEATURE_TYPES | UINT64_C(1) << WIRE_FEATURE_HISTORY);
-    APPLY(FEATURE, .feature = {WIRE_FEATURE_HOMES});
-    APPLY(FEATURE, .feature = {WIRE_FEATURE_RESHARD});
-    APPLY(FEATURE, .feature = {WIRE_FEATURE_HISTORY});
     APPLY(HOME_FLUSH, .home_flush = {.keyspace = ZERO, .home = slot_home(0)});
     report(2, 9 * BYTES, 9 * BYTES);
     return 0;

@@ -1,7 +1,6 @@
 /* Whether /healthz reports a node as serving, in fake clusters. */
 #include "cluster/status/cluster_serving.h"
 #include "handlers/fake_relay.h"
-#include "wire/version.h"
 
 /* Checks why the node is not serving. NULL expects that it is serving. */
 static void expect_why(const char *wanted)
@@ -16,7 +15,6 @@ static void expect_why(const char *wanted)
 static void change(const char *command)
 {
     node->group->relay = &part_ops;
-    fake_features(wire_versions.features);
     expect_in(command, "+OK");
 }
 

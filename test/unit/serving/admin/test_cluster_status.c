@@ -1,7 +1,6 @@
 /* Admin commands in a fake cluster: health, advice, moves, plans, leaders, and key locations. */
 #include "cluster/status/cluster_health.h"
 #include "handlers/fake_cluster.h"
-#include "wire/version.h"
 
 static void test_scrub(void **state)
 {
@@ -382,17 +381,6 @@ static void test_acceptloss(void **state)
     expect_in("CLUSTER ACCEPTLOSS 9", "a replica that survived: CLUSTER REBUILD keeps its data");
     expect_in("CLUSTER ACCEPTLOSS 8", "$4\r\nlost\r\n:0\r\n");
     assert_int_equal(fake_log.proposed, 0);
-    expect_in("CLUSTER ACCEPTLOSS 8 FORCE", "-ERR node n1 does not know feature 11: upgrade it");
-    for (unsigned i = 0; i < 3; i++) {
-        struct cluster_command update = {.code = CLUSTER_UPDATE,
-                                         .update = {.node = fake_member(i),
-                                                    .host = slice_str("10.0.0.1"),
-                                                    .version_min = 1,
-                                                    .version_max = 1,
-                                                    .features = UINT64_C(1) << WIRE_FEATURE_RENEW}};
-        assert_int_equal(fake_apply(&update).st, 0);
-    }
-    fake_publish();
     expect_in("CLUSTER ACCEPTLOSS 8 FORCE", none);
     expect_in("CLUSTER ACCEPTLOSS ALL FORCE", "+OK: 1 partitions begin anew, empty\r\n");
     const struct ring_map *map = cluster_state_map(fake_state);

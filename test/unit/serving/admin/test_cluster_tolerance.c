@@ -1,7 +1,6 @@
 /* What status says of a cluster that would not survive a failure, and of conflicts. */
 #include "cluster/status/cluster_tolerance.h"
 #include "handlers/fake_relay.h"
-#include "wire/version.h"
 
 static struct cluster_warnings warnings;
 
@@ -25,7 +24,6 @@ static void expect_says(const char *text)
 static void change(const char *command)
 {
     node->group->relay = &part_ops;
-    fake_features(wire_versions.features);
     expect_in(command, "+OK");
 }
 

@@ -1,7 +1,6 @@
 /* KEYSPACE, standalone and in a fake cluster with fake key counts. Also covers quorum keyspaces in
  * the output of CLUSTER commands, and consistency levels. */
 #include "handlers/fake_relay.h"
-#include "wire/version.h"
 
 #define NO_READS "$4\r\nhits\r\n:0\r\n$6\r\nmisses\r\n:0\r\n$11\r\nhit_percent\r\n$-1\r\n"
 
@@ -51,11 +50,9 @@ static void test_keyspaces(void **state)
     expect_in("CLIENT INFO", " db=7 ");
 }
 
-/* Makes all three members support all features. */
 static void allow_quorum(void)
 {
     node->group->relay = &part_ops;
-    fake_features(wire_versions.features);
 }
 
 /* A cluster setting forbids new quorum keyspaces. Existing ones stay. */
