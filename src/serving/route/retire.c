@@ -126,22 +126,32 @@ static bool owns(const struct cluster_view *view, unsigned place)
                            ring_set_has_node(&row->other, view->self));
 }
 
+/* Whether an incarnation that is to go has had a flush with a stamp in the place's layer. */
+static bool may_outlive(const struct retire *x, unsigned place)
+{
+    unsigned layer = slot_place_layer(place, x->front->node->partitions);
+    uint64_t stamp;
+    for (size_t at = 0; at < x->gone.len; at += 4)
+        if (cluster_outlived(x->front->reach->view->state, layer, bytes_get_u32(x->gone.data + at),
+                             &stamp) != 0)
+            return true;
+    return false;
+}
+
 /* Replicas of MODE quorum move what outlives a flush before its rows go; soon after a start some
- * may not be there yet. Nothing does before flushes have stamps. */
+ * may not be there yet. */
 static bool any_moves(const struct retire *x)
 {
     const struct shard *s = x->front->shard;
     const struct cluster_view *view = x->front->reach->view;
     struct groups *gs = s->node->groups[s->id];
     bool moves = false;
-    if (!cluster_stamps_on(view->state))
-        return false;
     for (unsigned place = 0; gs != NULL && place < s->node->places; place++) {
         if (place == s->node->partitions || !cluster_view_quorum(view, place) ||
             node_shard_index(s->node, (uint16_t)place) != s->id)
             continue;
         struct quorum *q = quorums_find(gs, place);
-        moves |= q != NULL ? quorum_moves(q) : owns(view, place);
+        moves |= q != NULL ? quorum_moves(q) : owns(view, place) && may_outlive(x, place);
     }
     return moves;
 }
