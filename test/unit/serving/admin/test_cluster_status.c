@@ -28,7 +28,7 @@ static void test_status(void **state)
 {
     const char *text = ask_text("CLUSTER STATUS");
     expect_begin(text, "*34\r\n$7\r\ncluster\r\n$40\r\n");
-    expect_in("CLUSTER STATUS", "$8\r\nfeatures\r\n*0\r\n");
+    expect_in("CLUSTER STATUS", "$8\r\nfeatures\r\n*25\r\n:8\r\n:10\r\n");
     assert_non_null(strstr(text, "$6\r\nhealth\r\n$2\r\nok\r\n$7\r\nreasons\r\n*0\r\n"));
     assert_non_null(strstr(text, "$10\r\nlog_leader\r\n$2\r\nn2\r\n"));
     assert_non_null(strstr(text, "$5\r\ncount\r\n:256\r\n$6\r\nplaced\r\n:256\r\n$6\r\nmoving\r\n:0"

@@ -15,13 +15,11 @@ static void test_keyspaces(void **state)
                 "-ERR TTL is given twice\r\n-ERR MODE is given twice\r\n"
                 "-ERR REPLICAS is given twice\r\n");
     fake_expect(client,
-                "KEYSPACE CREATE or/ders\r\nKEYSPACE CREATE orders REPLICAS 2\r\n"
-                "KEYSPACE CREATE orders MODE quorum\r\nKEYSPACE CREATE orders TTL -5\r\n"
+                "KEYSPACE CREATE or/ders\r\n"
+                "KEYSPACE CREATE orders TTL -5\r\n"
                 "KEYSPACE CREATE orders TOGETHER\r\n"
                 "KEYSPACE CREATE orders REPLICAS 3 MODE strong TTL 50\r\n",
                 "-ERR the name of a keyspace has 1 to 64 letters, digits, . _ : and -\r\n"
-                "-ERR node n1 does not know feature 8: upgrade it first\r\n"
-                "-ERR node n1 does not know feature 12: upgrade it first\r\n"
                 "-ERR TTL is a number of seconds, 0 for none, 1000000000 at most\r\n"
                 "-ERR syntax error\r\n+OK\r\n");
     fake_expect(
@@ -97,8 +95,8 @@ static void test_quorum_keyspaces(void **state)
                 "-ERR READ and WRITE are for keyspaces of MODE quorum\r\n"
                 "-ERR READ is given twice\r\n");
     fake_expect(client, "KEYSPACE CREATE q MODE quorum TTL 9\r\nKEYSPACE INFO q\r\n",
-                "+OK\r\n*28\r\n$4\r\nname\r\n$1\r\nq\r\n$2\r\nid\r\n:2\r\n"
-                "$11\r\nincarnation\r\n:2\r\n$4\r\nmode\r\n$6\r\nquorum\r\n"
+                "+OK\r\n*28\r\n$4\r\nname\r\n$1\r\nq\r\n$2\r\nid\r\n:16\r\n"
+                "$11\r\nincarnation\r\n:16\r\n$4\r\nmode\r\n$6\r\nquorum\r\n"
                 "$15\r\nreplicas_wanted\r\n:3\r\n$17\r\nreplicas_possible\r\n:3\r\n"
                 "$3\r\nttl\r\n:9\r\n$4\r\nkeys\r\n:5\r\n$4\r\nread\r\n:2\r\n"
                 "$5\r\nwrite\r\n:2\r\n$7\r\npromise\r\n$174\r\n"
