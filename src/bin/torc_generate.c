@@ -313,69 +313,6 @@ static void print_messages(struct buffer *out)
     buffer_append_str(out, "\n");
 }
 
-/* --- features --- */
-
-/* Numbers only grow, so a release knows all features up to its last one. */
-static const char *first_release(unsigned feature)
-{
-    static const struct {
-        unsigned last_feature;
-        const char *name;
-    } releases[] = {{10, "0.1.0 (691fb35)"},
-                    {21, "0.1.0 (3ba37514)"},
-                    {31, "0.2.0"},
-                    {43, "0.4.0"},
-                    {46, "0.5.0"},
-                    {49, "0.6.0"},
-                    {50, "0.7.0"}};
-    for (size_t i = 0; i < ARRAY_SIZE(releases); i++)
-        if (feature <= releases[i].last_feature)
-            return releases[i].name;
-    return "unreleased";
-}
-
-static void append_feature(struct buffer *out, unsigned number, const char *allows,
-                           const char *note)
-{
-    buffer_printf(out, "| %u | %s | %s | %s |\n", number, first_release(number), allows, note);
-}
-
-static void print_features(struct buffer *out)
-{
-    append_title(out, "Features and releases", "src/common/wire/features.def");
-    buffer_append_str(
-        out,
-        "Each addition to Torc's files or to the messages between nodes is a numbered feature.\n"
-        "Features decide whether you can [roll back an "
-        "upgrade](../operations/upgrade.md#roll-back).\n"
-        "For example, the first keyspace with a size limit switches on feature 46, and the status "
-        "then lists it:\n\n"
-        "```console\n$ torc KEYSPACE CREATE thumbnails MAXSIZE 1gb\nOK\n"
-        "$ torc status --json\n{...\"features\":[...,46...],\"partitions\":...}\n```\n\n"
-        "`Since` is the first release that knows the feature. "
-        "[A later section](#while-older-builds-run) says what else differs while a cluster has "
-        "older members.\n\n"
-        "## Features that prevent a rollback\n\n"
-        "These are off until their first use, or until you run `CLUSTER FEATURE number`. Every "
-        "member must know the feature first.\n"
-        "**A feature cannot be switched off**, and a build that does not know it can no longer be "
-        "a member.\n"
-        "From feature 25 on, such a build also [refuses the data "
-        "directory](#rollbacks-by-release).\n\n"
-        "| Number | Since | Allows | Switched on by |\n|---|---|---|---|\n");
-#define SWITCHED(number, NAME, allows, by) append_feature(out, number, allows, by);
-#define ANNOUNCED(...)
-#include "wire/features.def"
-    buffer_append_str(
-        out, "\n## Features that allow a rollback\n\n"
-             "These store nothing that an older build cannot read. They need no switch, and "
-             "`CLUSTER FEATURE` refuses them.\n\n"
-             "| Number | Since | Allows | While a member does not know it |\n|---|---|---|---|\n");
-#define SWITCHED(...)
-#define ANNOUNCED(number, NAME, allows, without) append_feature(out, number, allows, without);
-#include "wire/features.def"
-}
-
 /* --- metrics --- */
 
 static void print_metrics(struct buffer *out)
@@ -586,15 +523,13 @@ int main(int argc, char **argv)
         print_completion(&out);
     } else if (strcmp(what, "messages") == 0) {
         print_messages(&out);
-    } else if (strcmp(what, "features") == 0) {
-        print_features(&out);
     } else if (strcmp(what, "metrics") == 0) {
         print_metrics(&out);
     } else if (strcmp(what, "dashboard") == 0) {
         print_dashboard(&out);
     } else {
         fprintf(stderr, "usage: torc-generate "
-                        "commands|settings|torc|completion|messages|features|metrics|dashboard\n");
+                        "commands|settings|torc|completion|messages|metrics|dashboard\n");
         return 2;
     }
     return fwrite(out.data, 1, out.len, stdout) == out.len && fflush(stdout) == 0 ? 0 : 1;
