@@ -395,7 +395,7 @@ static bool redis_mode_shared(const struct cluster *c, uint64_t cluster)
 static bool meets_too_old(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->known_count; i++)
-        if (cluster_peer_too_old(&c->known[i].peer))
+        if (c->known[i].peer.node != c->options.self && cluster_peer_too_old(&c->known[i].peer))
             return true;
     return false;
 }
