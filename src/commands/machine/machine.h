@@ -60,44 +60,43 @@
 #include "call/place.h"
 #include "group/group.h"
 
+/* Logs and messages hold these numbers, so none is changed or used again. */
 enum machine_op {
-    MACHINE_RUN = 1, /* one command */
-    MACHINE_EXEC,    /* several, each with its own reply */
-    MACHINE_VERSIONS,
-    MACHINE_CLOSE, /* n keyspaces: incarnations below those named are closed */
-    MACHINE_TICK,  /* brings nothing but its time */
-    MACHINE_SCAN,  /* a read of many rows, of the one db named; serve.c carries it out */
-    MACHINE_COUNT, /* the same: how many live */
+    MACHINE_RUN = 1,  /* one command */
+    MACHINE_EXEC = 2, /* several, each with its own reply */
+    MACHINE_VERSIONS = 3,
+    MACHINE_CLOSE = 4, /* n keyspaces: incarnations below those named are closed */
+    MACHINE_TICK = 5,  /* brings nothing but its time */
+    MACHINE_SCAN = 6,  /* a read of many rows, of the one db named; serve.c carries it out */
+    MACHINE_COUNT = 7, /* the same: how many live */
     /* of transactions over several partitions (machine_txn.h) */
-    MACHINE_LOCK,
-    MACHINE_INTENT,
-    MACHINE_COMMIT,
-    MACHINE_PUSH,
-    MACHINE_RESOLVE,
-    MACHINE_FORGET,
-    MACHINE_INDEX,  /* a read: how far the log is applied */
-    MACHINE_SCRIPT, /* no entry: the leader runs a script (route/lane/lane_request.h) */
-    MACHINE_BACKUP, /* no entry: a step of BACKUP BEGIN at the leader (route/backup/serve_backup.h)
-                     */
-    MACHINE_SESSIONS,       /* u64 ms: sessions end that were begun before it (requests.h); needs
-                             * WIRE_FEATURE_SESSIONS */
-    MACHINE_ROWS = 19,      /* machine_writes.h; needs WIRE_FEATURE_TYPES, as do all that follow */
+    MACHINE_LOCK = 8,
+    MACHINE_INTENT = 9,
+    MACHINE_COMMIT = 10,
+    MACHINE_PUSH = 11,
+    MACHINE_RESOLVE = 12,
+    MACHINE_FORGET = 13,
+    MACHINE_INDEX = 14,     /* a read: how far the log is applied */
+    MACHINE_SCRIPT = 15,    /* no entry: the leader runs a script (route/lane/lane_request.h) */
+    MACHINE_BACKUP = 16,    /* no entry: a step of BACKUP BEGIN (route/backup/serve_backup.h) */
+    MACHINE_SESSIONS = 17,  /* u64 ms: sessions end that were begun before it (requests.h) */
+    MACHINE_ROWS = 19,      /* machine_writes.h */
     MACHINE_LOCK_MORE = 21, /* these two: machine_txn.h */
-    MACHINE_NODES,
-    MACHINE_PEEK,        /* a read (machine_peek.h), once all members know WIRE_FEATURE_RESHARD */
+    MACHINE_NODES = 22,
+    MACHINE_PEEK = 23,   /* a read (machine_peek.h) */
     MACHINE_RECALL = 24, /* a read: what the partition remembers of a numbered request */
     MACHINE_WAIT = 25,   /* a read that is answered when a key has news (route/wait_bytes.h) */
     /* No entry; opened as MACHINE_RUN. A numbered try of a blocking command, of which no earlier
      * copy can arrive later. So it need not be remembered if it writes nothing. */
-    MACHINE_FIRST_TRY,
-    MACHINE_SWEEP = 27, /* sweep_step.h */
-    MACHINE_HISTORY,    /* these two: machine_history.h; they need WIRE_FEATURE_HISTORY */
-    MACHINE_EXPIRED,
-    MACHINE_CHANGES, /* a read of a history (history_read.h), with the same feature */
-    MACHINE_FILL,    /* these four: machine_reshard.h; all from here on need WIRE_FEATURE_RESHARD */
-    MACHINE_FILLED,
-    MACHINE_SEAL,
-    MACHINE_UNSEAL,
+    MACHINE_FIRST_TRY = 26,
+    MACHINE_SWEEP = 27,   /* sweep_step.h */
+    MACHINE_HISTORY = 28, /* these two: machine_history.h */
+    MACHINE_EXPIRED = 29,
+    MACHINE_CHANGES = 30, /* a read of a history (history_read.h) */
+    MACHINE_FILL = 31,    /* these four: machine_reshard.h */
+    MACHINE_FILLED = 32,
+    MACHINE_SEAL = 33,
+    MACHINE_UNSEAL = 34,
 };
 
 enum machine_flags {
