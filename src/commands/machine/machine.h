@@ -247,6 +247,11 @@ static inline void machine_send_to_lane(uint8_t *bytes) /* in place, after MACHI
     bytes[3] |= MACHINE_LANE;
 }
 
+static inline void machine_make_entry(uint8_t *bytes) /* in place: route/lane/lane_strings.h */
+{
+    bytes[3] &= (uint8_t)~MACHINE_LANE;
+}
+
 static inline void machine_mark_repeat(uint8_t *bytes) /* in place, after an unknown outcome */
 {
     if (bytes[1] == MACHINE_FIRST_TRY)

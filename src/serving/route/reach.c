@@ -249,6 +249,7 @@ static void spaces_follow(struct front *f, const struct cluster_view *view)
     f->homes = spaces->home;
     f->keys_of = NULL; /* they may be elsewhere now */
     f->reach->quorum = 0;
+    f->reach->had_homes = false;
     for (unsigned db = 0; db < NODE_SPACES; db++) {
         const struct cluster_keyspace *k = cluster_view_db(view, db);
         uint32_t before = spaces->incarnation[db];
@@ -259,6 +260,7 @@ static void spaces_follow(struct front *f, const struct cluster_view *view)
         spaces->ttl_ms[db] = k != NULL ? k->ttl_ms : 0;
         spaces->home[db] = k != NULL ? k->home : SLOT_NO_HOME;
         spaces->layer[db] = k != NULL ? k->layer : 0;
+        f->reach->had_homes |= k != NULL && (k->home != SLOT_NO_HOME || k->former_home != SLOT_NO_HOME);
         if (spaces->layer[db] != 0)
             f->layers = spaces->layer;
         f->reach->numbers[db] =

@@ -98,6 +98,7 @@ struct reach {
     struct machine_spaces spaces;
     uint64_t quorum;                             /* databases of MODE QUORUM: a bit each */
     struct cluster_numbers numbers[NODE_SPACES]; /* of those */
+    bool had_homes;     /* some keyspace has a home, or has spread from one */
     uint64_t looked_us; /* the clock in this session's share of the turn: for leases */
     struct reach_confirm confirm;
     struct libraries_lease lease;
@@ -154,7 +155,7 @@ struct reach {
     struct reach_part *parts; /* by place */
     struct sweep *sweep;      /* txn_push.c's */
     struct retire *retire;    /* retire.c's */
-    struct reshard *reshard;  /* reshard.c's; NULL until WIRE_FEATURE_RESHARD is on */
+    struct reshard *reshard;  /* reshard.c's */
     enum reshard_step reshard_step;
     struct list_head stills; /* serve_backup.c's: leaders of this shard that stand still */
     struct long_replies *long_replies;

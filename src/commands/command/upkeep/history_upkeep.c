@@ -1,6 +1,9 @@
 /* A timer drives the passes over the partitions. A partition that needs a fetch, scan or proposal
  * keeps its job until that completes. Completion only arms the timer, and the next tick checks the
- * partition again. */
+ * partition again.
+ *
+ * In a cluster without histories a pass only looks for a gate that has missed the end of one. Such
+ * passes are rare, unless a history was seen lately. */
 #include "command/upkeep/history_upkeep.h"
 
 #include <stdlib.h>
@@ -14,10 +17,11 @@
 #include "group/groups.h"
 #include "machine/machine_history.h"
 #include "store/cold_rows.h"
-#include "wire/version.h"
 
 #define JOBS           16
 #define PASS_EVERY_US  200000
+#define IDLE_EVERY_US  5000000
+#define IDLE_AFTER_US  60000000 /* since a history was last seen */
 #define TICK_PLACES    512
 #define JOB_WAITS_MAX  16 /* after this many waits, the partition is left to the next pass */
 #define DUE_ROWS_FIRST 16 /* size of the first scan; most need only the row that is due next */
@@ -57,6 +61,9 @@ struct history_upkeep {
     bool passing, behind; /* behind: the next pass follows at once */
     unsigned place;       /* the next place to visit in this pass */
     uint64_t pass_us;     /* when the next pass begins */
+    bool idle;            /* the last pass ended after idle_from_us */
+    uint64_t idle_from_us;
+    uint64_t idle_epoch;  /* of the last state that follow_view() checked */
     uint64_t on;          /* bitmask of the databases with a history */
     uint64_t bytes[NODE_SPACES], counting[NODE_SPACES];
 };
@@ -256,6 +263,8 @@ static void job_switch(struct job *j, uint64_t dbs, uint64_t headless)
     struct machine_gate gate;
     machine_gate_decode(job_look(j, &key), &gate);
     int db = differing_db(j, &gate, dbs);
+    if (gate.histories.len > 0)
+        j->of->idle_from_us = front_now_us(j->of->front) + IDLE_AFTER_US;
     if (j->waits)
         return;
     if (!clustered(j->of) && (db >= 0 || headless != 0)) {
@@ -490,15 +499,23 @@ static void job_move(struct job *j)
         job_end(j, leads && j->st == 0);
 }
 
+static uint64_t dbs_with_history(const struct shard *s)
+{
+    uint64_t dbs = 0;
+    for (unsigned db = 0; db < NODE_SPACES; db++)
+        dbs |= (uint64_t)(history_of(s, db).id != 0) << db;
+    return dbs;
+}
+
 static void pass_begin(struct history_upkeep *x)
 {
     x->passing = true;
     x->behind = false;
     x->place = x->shard->id;
     x->pass_us = front_now_us(x->front) + PASS_EVERY_US;
-    x->on = 0;
-    for (unsigned db = 0; db < NODE_SPACES; db++)
-        x->on |= (uint64_t)(history_of(x->shard, db).id != 0) << db;
+    x->on = dbs_with_history(x->shard);
+    if (x->on != 0)
+        x->idle_from_us = front_now_us(x->front) + IDLE_AFTER_US;
 }
 
 static void pass_end(struct history_upkeep *x)
@@ -510,6 +527,9 @@ static void pass_end(struct history_upkeep *x)
     }
     __atomic_store_n(&x->shard->node->metrics[x->shard->id].history_bytes, sum, __ATOMIC_RELAXED);
     x->passing = false;
+    x->idle = clustered(x) && front_now_us(x->front) >= x->idle_from_us;
+    if (x->idle)
+        x->pass_us = front_now_us(x->front) + IDLE_EVERY_US;
     tick_at(x, x->behind ? front_now_us(x->front) : x->pass_us);
 }
 
@@ -552,15 +572,30 @@ static void on_tick(struct env_timer *timer)
         tick_at(x, x->behind ? front_now_us(x->front) : x->pass_us);
 }
 
+/* Ends the idle time as soon as the view has a history. */
+static void follow_view(struct history_upkeep *x)
+{
+    const struct cluster_state *state = x->shard->view->state;
+    if (likely(state == NULL || cluster_state_epoch(state) == x->idle_epoch))
+        return;
+    x->idle_epoch = cluster_state_epoch(state);
+    if (dbs_with_history(x->shard) == 0)
+        return;
+    x->idle = false;
+    x->idle_from_us = front_now_us(x->front) + IDLE_AFTER_US;
+    x->pass_us = front_now_us(x->front);
+    tick_at(x, x->pass_us);
+}
+
 void history_upkeep_turn_end(struct front *f)
 {
     const struct cluster_view *view = f->shard->view;
-    if (likely(f->history != NULL))
+    if (f->history != NULL) {
+        if (f->history->idle)
+            follow_view(f->history);
         return;
-    if (cluster_view_clustered(view)
-            ? view->state == NULL ||
-                  !(cluster_state_features(view->state) >> WIRE_FEATURE_HISTORY & 1)
-            : f->node->keyspaces.histories == 0)
+    }
+    if (cluster_view_clustered(view) ? view->state == NULL : f->node->keyspaces.histories == 0)
         return;
     struct history_upkeep *x = f->history = mem_zalloc(sizeof(*x));
     x->front = f;

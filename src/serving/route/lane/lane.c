@@ -13,6 +13,7 @@
 #include "route/lane/lane_batch.h"
 #include "route/lane/lane_floats.h"
 #include "route/lane/lane_keys.h"
+#include "route/lane/lane_strings.h"
 #include "route/lane/lane_txn.h"
 #include "route/nodes/script_nodes.h"
 #include "route/serve/serve_private.h"
@@ -653,22 +654,36 @@ static struct lane *lane_create(struct front *f, uint16_t partition, uint64_t na
 
 /* --- public functions --- */
 
+void lane_mark_item(struct serve_item *i)
+{
+    i->lane.enters = i->lane.needed || i->request.kind == SERVE_PLAIN;
+    if (i->lane.enters)
+        i->lane.random = prng_split(&i->batch->front->shard->prng);
+}
+
 void lane_mark(struct serve_batch *b)
 {
+    bool skips = true;
     if (front_now_us(b->front) >= b->due_us)
-        b->last_us = b->due_us;                   /* a late batch gets no extra time */
-    uint64_t marked[(UINT16_MAX + 1) / 64] = {0}; /* partitions, a bit each */
+        b->last_us = b->due_us; /* a late batch gets no extra time */
     for (struct serve_item *i = b->items; i < b->items + b->count; i++) {
         i->lane = (struct lane_item){.needed = lane_request_needed(i->request.command)};
         list_node_init(&i->lane.link);
+        skips = skips && (!i->lane.needed || lane_strings_may_skip(i->request.command));
+    }
+    if (skips)
+        return;
+    uint64_t marked[(UINT16_MAX + 1) / 64] = {0}; /* partitions, a bit each */
+    for (const struct serve_item *i = b->items; i < b->items + b->count; i++)
         marked[i->request.partition / 64] |= (uint64_t)i->lane.needed << i->request.partition % 64;
-    }
-    for (struct serve_item *i = b->items; i < b->items + b->count; i++) {
-        bool beside = marked[i->request.partition / 64] >> i->request.partition % 64 & 1;
-        i->lane.enters = i->lane.needed || (beside && i->request.kind == SERVE_PLAIN);
-        if (i->lane.enters)
-            i->lane.random = prng_split(&b->front->shard->prng);
-    }
+    for (struct serve_item *i = b->items; i < b->items + b->count; i++)
+        if (marked[i->request.partition / 64] >> i->request.partition % 64 & 1)
+            lane_mark_item(i);
+}
+
+bool lane_exists(const struct reach *r, uint16_t partition, uint32_t incarnation)
+{
+    return map64_get(r->lanes, name_of(partition, incarnation)) != NULL;
 }
 
 uint64_t lane_due_us(const struct serve_item *i)

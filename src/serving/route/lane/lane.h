@@ -56,18 +56,22 @@ struct lane_item {         /* embedded in a serve_item */
     unsigned rows;     /* the most rows that a run reached before a cold one */
     unsigned position; /* its index among the requests of its transaction */
     bool enters;       /* it goes through the lane */
-    bool needed;       /* it can't be served outside the lane */
+    bool needed;       /* it has the flag MACHINE_LANE */
     bool script;       /* it contains a script */
     bool met_lock;     /* it was blocked by serve_item.holder */
     bool went_first;   /* it had priority since the holder was last seen with locks */
     bool sought;       /* a search for its script's text was started */
     bool large;        /* it waits for WIRE_FEATURE_LARGE */
+    bool fetched;      /* lane_strings.c has fetched its keys */
     bool needs_slot;   /* it runs only with the slot for large entries, and first in its batch */
     bool alone;        /* it needs a transaction of its own */
 };
 
-/* Marks the items that enter the lane, in a batch where some need it. */
+/* Marks the items that enter the lane, in a batch where some need it. Marks none if all of those
+ * may skip it (lane_strings.h). */
 void lane_mark(struct serve_batch *b);
+void lane_mark_item(struct serve_item *i); /* of a partition whose lane the connection uses */
+bool lane_exists(const struct reach *r, uint16_t partition, uint32_t incarnation);
 /* Queues the item. It must be its connection's first unfinished one, and this shard must lead its
  * group. */
 void lane_enter(struct serve_item *i);

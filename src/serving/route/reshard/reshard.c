@@ -19,7 +19,6 @@
 #include "route/reshard/reshard_copy.h"
 #include "route/retire.h"
 #include "store/cold_rows.h"
-#include "wire/version.h"
 
 #define PAUSE_US       2000000 /* clients wait this long at most; then the attempt is cancelled */
 #define SEAL_AGAIN_US  5000
@@ -484,8 +483,6 @@ void reshard_tick(struct reach *r)
 
 void reshard_follow_view(struct reach *r)
 {
-    if (!(cluster_state_features(r->view->state) >> WIRE_FEATURE_RESHARD & 1))
-        return;
     if (r->reshard == NULL) {
         r->reshard = mem_alloc(sizeof(*r->reshard));
         *r->reshard = (struct reshard){

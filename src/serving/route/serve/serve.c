@@ -18,6 +18,7 @@
 #include "route/excuse.h"
 #include "route/lane/lane_keys.h"
 #include "route/lane/lane_request.h"
+#include "route/lane/lane_strings.h"
 #include "route/reshard/reshard.h"
 #include "route/serve/long_replies.h"
 #include "route/serve/serve_private.h"
@@ -773,6 +774,8 @@ void serve_begin(struct serve_item *i)
         serve_block(i, &nobody); /* the next tick checks again */
     } else if (serve_in_lane(i)) {
         lane_enter(i);
+    } else if (unlikely(i->batch->lanes) && i->lane.needed) {
+        lane_strings_serve(i, g);
     } else {
         serve_plain(i, g);
     }

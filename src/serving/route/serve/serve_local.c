@@ -5,7 +5,6 @@
 #include "machine/machine_reshard.h"
 #include "route/serve/serve_private.h"
 #include "route/serve/serve_quorum.h"
-#include "wire/version.h"
 
 #define CREATED_US 100000 /* the longest wait for the replica to be created */
 
@@ -26,7 +25,7 @@ static bool item_awaits_pages(struct serve_item *i, struct group *g)
 {
     const struct cluster_view *view = i->batch->front->reach->view;
     struct machine_opened o;
-    if (likely(!(cluster_state_features(view->state) >> WIRE_FEATURE_RESHARD & 1)) ||
+    if (likely(!i->batch->front->reach->had_homes) ||
         !machine_bytes_open(i->request.command, &o) || o.dbs == 0 || o.op == MACHINE_FILLED ||
         PLANTED(reroute_read_precedes_pages))
         return false;
