@@ -81,7 +81,6 @@ static void rig_begin(struct rig *r, struct tree_sizes sizes, uint64_t seed)
                       .random = prng_make(seed),
                       .now_ms = UINT64_C(1700000000000),
                       .page_entries = ETCD_PAGE_ENTRIES,
-                      .notes.pads = true,
                       .step_bytes = UINT64_MAX};
     run_begin(r);
     etcd_commit(&r->store);
@@ -537,20 +536,8 @@ static void test_a_new_leader_ends_all_leases_after_one_ttl(void **state)
     rig_end(&r);
 }
 
-static void test_deadlines_are_trimmed_for_an_older_member(void **state)
-{
-    struct rig r;
-    rig_begin(&r, TREE_SIZES_TINY, 1);
-    grant(&r, 7, 5);
-    put(&r, "a", 7);
-    r.notes.pads = false;
-    pass_time(&r, 0);
-    r.without_notes = true;
-    assert_in_range(ms_until_empty(&r), 5000, 5000 + LEASE_STEP_MS_MAX + ETCD_UPKEEP_MS);
-    rig_end(&r);
-}
-
-/* Leaders change, older builds lead, nodes are cold, and the writes of some runs are dropped. */
+/* Leaders change, some runs have no notes, nodes are cold, and the writes of some runs are dropped.
+ */
 static void test_no_lease_ends_early_or_outlives_its_padding(void **state)
 {
     struct rig r;
@@ -571,7 +558,6 @@ static void test_no_lease_ends_early_or_outlives_its_padding(void **state)
             buffer_free(&r.notes.sorted);
         } else if (dice >= 94) {
             r.without_notes = step % 3 == 0;
-            r.notes.pads = step % 5 != 0;
         }
         if (ttl_s > 0)
             to_ms[id] =
@@ -747,7 +733,6 @@ int main(void)
         cmocka_unit_test(test_few_renewals_write),
         cmocka_unit_test(test_upkeep_keeps_the_note_of_an_uncommitted_renewal),
         cmocka_unit_test(test_a_new_leader_ends_all_leases_after_one_ttl),
-        cmocka_unit_test(test_deadlines_are_trimmed_for_an_older_member),
         cmocka_unit_test(test_no_lease_ends_early_or_outlives_its_padding),
         cmocka_unit_test(test_a_large_lease_ends_in_steps),
         cmocka_unit_test(test_steps_stay_within_the_bytes_of_a_command),

@@ -4,6 +4,7 @@
 #include "command/atomic/eval.h"
 #include "lane_rig.h"
 #include "machine/machine_writes.h"
+#include "route/lane/lane.h"
 #include "support/skip.h"
 #include "types/dump.h"
 #include "types/nodes.h"
@@ -214,26 +215,63 @@ static void test_entries_restore_as_released(void **state)
     end(c);
 }
 
-/* The client's node does not know that collections are enabled, so it first sends RENAME as a plain
- * entry. */
-static void test_rename_from_an_old_view(void **state)
+/* --- commands that skip the lane on strings (route/lane/lane_strings.h) --- */
+
+static bool lane_is_busy(void)
 {
-    struct client *c = start(4);
-    client_expect(c, "RENAME {a}warm {a}string", "+OK\r\n");
-    expect_cost(0, 1, 0);
-    switch_on();
-    for (unsigned i = 1; i <= rig.voters; i++)
-        host_view(host_of(&rig, i));
+    const struct reach *r = host_of(&rig, leader())->front->reach;
+    return lane_exists(r, (uint16_t)partition_of("a"), r->spaces.incarnation[0]);
+}
+
+static void test_strings_skip_the_lane(void **state)
+{
+    static const char replies[] = "+OK\r\n:1\r\n+OK\r\n:0\r\n-ERR no such key\r\n";
+    struct client *c = start_typed(4);
+    say(c, "RENAME {a}warm {a}s\r\nCOPY {a}s {a}t\r\nSET {a}s 2\r\nRENAMENX {a}s {a}t\r\n"
+           "RENAME {a}warm {a}s\r\n");
+    for (unsigned n = 0; n < 10000 && c->out.len < strlen(replies); n++) {
+        assert_false(lane_is_busy());
+        rig_run(&rig, 10);
+    }
+    expect_said(c, replies);
+    expect_on_replicas("MGET {a}s {a}t", "*2\r\n$1\r\n2\r\n$1\r\n1\r\n");
+    push_out(c);
+    client_expect(c, "RENAME {a}t {a}u\r\nGET {a}u", "+OK\r\n$1\r\n1\r\n");
+    end(c);
+}
+
+static void test_no_write_overtakes_a_rename(void **state)
+{
+    struct client *c = start_typed(4);
     client_expect(c, FILL("{a}old", 2000), "$-1\r\n");
     cost();
-    client_expect(c, "RENAME {a}old {a}new", "+OK\r\n");
-    expect_cost(0, 2, 0);
-    rig_views(&rig);
-    client_expect(c, "RENAME {a}new {a}newer", "+OK\r\n");
+    client_expect(c, "RENAME {a}old {a}list", "+OK\r\n");
     expect_cost(0, 1, 0);
+    client_expect(c,
+                  "RENAME {a}warm {a}s\r\nRENAME {a}list {a}new\r\nSET {a}list x\r\n"
+                  "RENAME {a}list {a}s\r\nGET {a}s",
+                  "+OK\r\n+OK\r\n+OK\r\n+OK\r\n$1\r\nx\r\n");
+    push_out(c);
+    client_expect(c, "RENAME {a}new {a}newer\r\nSET {a}new x", "+OK\r\n+OK\r\n");
     expect_on_replicas("LINDEX {a}newer 999", "$7\r\n1001000\r\n");
     end(c);
 }
+
+/* The key is still absent at the leader when RENAME arrives. */
+static void test_rename_behind_the_first_push(void **state)
+{
+    struct client *c = start_typed(4);
+    struct client *pusher = client_connect(&rig, leader()), *mover = client_connect(&rig, leader());
+    occupy_lane(pusher);
+    say(mover, "RENAME {a}busy {a}list\r\nSET {a}busy s\r\n");
+    expect_said(mover, "+OK\r\n+OK\r\n");
+    client_expect(c, "LLEN {a}list\r\nGET {a}busy", ":1\r\n$1\r\ns\r\n");
+    client_free(pusher);
+    client_free(mover);
+    end(c);
+}
+
+/* --- MACHINE_ROWS --- */
 
 /* Encodes a MACHINE_ROWS command with a splice of a tree node, a new head and a numbered
  * request. */
@@ -698,7 +736,9 @@ int main(void)
         cmocka_unit_test(test_splices),
         cmocka_unit_test(test_entries_run_no_collection),
         cmocka_unit_test(test_entries_restore_as_released),
-        cmocka_unit_test(test_rename_from_an_old_view),
+        cmocka_unit_test(test_strings_skip_the_lane),
+        cmocka_unit_test(test_no_write_overtakes_a_rename),
+        cmocka_unit_test(test_rename_behind_the_first_push),
         cmocka_unit_test(test_any_rows),
         cmocka_unit_test(test_missing_base_of_a_dropped_keyspace),
         cmocka_unit_test(test_wrong_base),

@@ -439,22 +439,6 @@ static void test_others_results_refuse_nothing(void **state)
     end();
 }
 
-/* They wait 10 ms after each share, and have one timeout for all. */
-static void test_older_askers_get_long_shares(void **state)
-{
-    start(38);
-    struct client *c = client_connect(&rig, 4);
-    client_expect(c, "GET {t}short", "$1\r\ns\r\n");
-    for (unsigned i = 1; i <= 3; i++)
-        host_of(&rig, i)->front->reach->features &= ~(UINT64_C(1) << WIRE_FEATURE_REPAIR);
-    uint64_t asks = host_of(&rig, 4)->front->reach->rpc_last;
-    client_ask(c, "GET {t}long\r\nGET {t}long\r\nGET {t}long", 3 * REPLY_BYTES);
-    assert_int_equal(c->out.len, 3 * REPLY_BYTES);
-    assert_int_equal(host_of(&rig, 4)->front->reach->rpc_last, asks + 1);
-    client_free(c);
-    end();
-}
-
 /* The leader drops the result, and reads again. */
 static void test_dropped_read_counts_once(void **state)
 {
@@ -569,7 +553,6 @@ int main(void)
         cmocka_unit_test(test_guess_waits_for_a_part),
         cmocka_unit_test(test_crowded_leader_cuts_no_short_batch),
         cmocka_unit_test(test_others_results_refuse_nothing),
-        cmocka_unit_test(test_older_askers_get_long_shares),
         cmocka_unit_test(test_dropped_read_counts_once),
         cmocka_unit_test(test_paused_write_holds_only_itself),
         cmocka_unit_test(test_transactions_give_way),

@@ -284,10 +284,9 @@ static void test_rows_are_no_request(void **state)
 
 static void test_any_requests(void **state)
 {
-    static const enum machine_op ops[] = {MACHINE_RUN,       MACHINE_RUN,    MACHINE_EXEC,
-                                          MACHINE_EXEC,      MACHINE_SCRIPT, MACHINE_FIRST_TRY,
-                                          MACHINE_NODES,     MACHINE_WAIT,   MACHINE_SWEEP,
-                                          MACHINE_LOCK_MORE, MACHINE_PEEK};
+    static const enum machine_op ops[] = {
+        MACHINE_RUN,   MACHINE_RUN,  MACHINE_EXEC,  MACHINE_EXEC,      MACHINE_FIRST_TRY,
+        MACHINE_NODES, MACHINE_WAIT, MACHINE_SWEEP, MACHINE_LOCK_MORE, MACHINE_PEEK};
     unsigned served[OPS] = {0};
     start(12);
     for (unsigned n = 0; n < 4000; n++) {
@@ -309,7 +308,7 @@ static void test_any_requests(void **state)
             buffer_free(&bytes[i]);
     }
     assert_true(served[MACHINE_RUN] > 50 && served[MACHINE_EXEC] > 50);
-    assert_true(served[MACHINE_SCRIPT] > 10 && served[MACHINE_FIRST_TRY] > 10);
+    assert_true(served[MACHINE_FIRST_TRY] > 10);
     assert_true(served[MACHINE_WAIT] > 10);
     assert_true(host_of(&rig, 1)->on.node->metrics[0].lane_transactions > 50);
     end_well();

@@ -189,20 +189,15 @@ static void test_refresh_passes_a_silent_node(void **state)
     rig_end(&rig);
 }
 
-/* Older builds send and read a deadline only by the sender's wall clock. */
-static void test_older_builds(void **state)
+/* 0.7.0 also puts a deadline by its wall clock into `until`. */
+static void test_wall_deadline_is_ignored(void **state)
 {
     start_with_outsider(37);
-    struct reach *asker = host_of(&rig, 4)->front->reach, *asked = host_of(&rig, 1)->front->reach;
-    struct cluster_peer *measured = &asked->view->peers[4 - 1];
-    measured->clock_known = true;
-    measured->clock_ahead_ms = (int64_t)(process_wall_ms(rig.p[4]) - process_wall_ms(rig.p[1]));
-    struct raft_message ask = {.code = MESSAGE_ASK};
-    rpc_deadline_put(asker, 1, process_mono_us(rig.p[4]) + 1000000, &ask);
-    ask.term = 0;
-    assert_int_equal(rpc_deadline_take(asked, 4, &ask).due_us, process_mono_us(rig.p[1]) + 1000000);
-    rig_run(&rig, 1500000);
-    assert_int_equal(rpc_deadline_take(asked, 4, &ask).due_us, process_mono_us(rig.p[1]));
+    struct reach *asked = host_of(&rig, 1)->front->reach;
+    const struct raft_message ask = {.code = MESSAGE_ASK,
+                                     .term = rpc_deadline_clock(asked) + 1000000,
+                                     .ask.until = process_wall_ms(rig.p[1]) - 5000};
+    assert_int_equal(rpc_deadline_take(asked, &ask).due_us, process_mono_us(rig.p[1]) + 1000000);
     rig_end(&rig);
 }
 
@@ -266,7 +261,7 @@ int main(void)
         cmocka_unit_test(test_refresh_is_paced),
         cmocka_unit_test(test_old_readings),
         cmocka_unit_test(test_refresh_passes_a_silent_node),
-        cmocka_unit_test(test_older_builds),
+        cmocka_unit_test(test_wall_deadline_is_ignored),
         cmocka_unit_test(test_goodbye),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

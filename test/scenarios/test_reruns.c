@@ -1,9 +1,8 @@
 /* Long requests in a cluster: how often they run again (types/tree_ahead.h, route/run_limits.h),
- * and those with very many keys (WIRE_FEATURE_LARGE). */
+ * and those with very many keys (MACHINE_LARGE). */
 #include "lane_rig.h"
 #include "obedient_log.h"
 #include "route/run_limits.h"
-#include "route/types_switch.h"
 
 /* ARGV[1] elements of 200 bytes, so about ten in a list's leaf and four in a sorted set's. */
 #define FILL(call) \
@@ -166,51 +165,13 @@ static void test_reruns_keep_the_write_bound(void **state)
     end(c);
 }
 
-static bool large_is_on(void)
-{
-    return types_large_on(host_of(&rig, 1)->front->reach);
-}
-
 static void test_many_keys_stay_in_the_lane(void **state)
 {
     struct client *c = start(4);
     client_expect(c, MANY_KEYS "65535", ":1\r\n");
     expect_cost(1, 1, 0);
-    assert_false(large_is_on());
-    deaf = ~0u; /* while it waits for the feature, it does not run again */
-    propose_st = ST_TIMEOUT;
-    say(c, MANY_KEYS "65536\r\n");
-    rig_run(&rig, 200000);
-    deaf = propose_st = 0;
-    expect_said(c, ":2\r\n");
-    expect_cost(2, 1, 0);
-    assert_true(large_is_on());
-    end(c);
-}
-
-static void test_older_member(void **state)
-{
-    struct client *c = start(5),
-                  *at_leader = client_connect(&rig, leader_of(&rig, partition_of("a")));
-    client_expect(at_leader, "CONFIG SET debug-tiny-nodes yes", "+OK\r\n");
-    rig_obey(&rig,
-             &(struct cluster_command){.code = CLUSTER_ADD,
-                                       .add = {.node = 9,
-                                               .name = slice_str("old"),
-                                               .host = slice_str("10.0.0.9"),
-                                               .zone = slice_str("a"),
-                                               .client_port = 7400,
-                                               .peer_port = 7401,
-                                               .weight = 100,
-                                               .version_min = 1,
-                                               .version_max = 2,
-                                               .features = wire_versions.features &
-                                                           ~(UINT64_C(1) << WIRE_FEATURE_LARGE)}});
-    rig_views(&rig);
-    client_expect(c, MANY_KEYS "9", ":1\r\n");
-    assert_true(cost().steps > 0);
-    assert_false(large_is_on());
-    client_free(at_leader);
+    client_expect(c, MANY_KEYS "65536", ":2\r\n");
+    expect_cost(1, 1, 0);
     end(c);
 }
 
@@ -239,7 +200,6 @@ int main(void)
         cmocka_unit_test(test_reruns_share_the_time_limit),
         cmocka_unit_test(test_reruns_keep_the_write_bound),
         cmocka_unit_test(test_many_keys_stay_in_the_lane),
-        cmocka_unit_test(test_older_member),
         cmocka_unit_test(test_too_many_watches),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

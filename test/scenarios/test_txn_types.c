@@ -4,7 +4,6 @@
 #include "base/planted.h"
 #include "obedient_log.h"
 #include "route/reach.h"
-#include "route/types_switch.h"
 #include "support/skip.h"
 #include "txn_load.h"
 
@@ -105,11 +104,6 @@ static uint64_t steps(void)
     return sum;
 }
 
-static bool types_are_on(void)
-{
-    return types_on(host_of(&rig, OUTSIDER)->front->reach);
-}
-
 /* --- transactions --- */
 
 static void test_commands(void **state)
@@ -150,23 +144,6 @@ static void test_strings_meet_collections(void **state)
     client_expect(c, "LCS a b", "-ERR The specified keys must contain string values\r\n");
     client_expect(c, "LLEN a\r\nMSET a 2 b 3\r\nGET a", ":100\r\n+OK\r\n$1\r\n2\r\n");
     end(c);
-}
-
-static bool switches_types_on(void)
-{
-    struct client *c = start(3);
-    client_expect(c, "LMOVE a b LEFT LEFT\r\nMSET c 1 d 1\r\nRENAME c d", "$-1\r\n+OK\r\n+OK\r\n");
-    assert_false(types_are_on());
-    client_expect(c, "MULTI\r\nINCR d\r\nRPUSH a x\r\nEXEC",
-                  "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:2\r\n:1\r\n");
-    bool on = types_are_on();
-    end(c);
-    return on;
-}
-
-static void test_switches_types_on(void **state)
-{
-    assert_true(switches_types_on());
 }
 
 /* Checks directly for a leaked lock row, which blocks no command while the partition's gate counts
@@ -682,7 +659,6 @@ static void test_planted_rules(void **state)
         int bug;
         bool (*holds)(void);
     } bugs[] = {
-        {PLANTED_txn_types_unasked, switches_types_on},
         {PLANTED_txn_first_locks_forgotten, all_locks_are_released},
         {PLANTED_txn_nodes_unlocked, nodes_need_the_lock},
         {PLANTED_txn_shared_watch_ignored, one_shared_exec_wins},
@@ -705,7 +681,6 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_commands),
         cmocka_unit_test(test_strings_meet_collections),
-        cmocka_unit_test(test_switches_types_on),
         cmocka_unit_test(test_locks_more),
         cmocka_unit_test(test_a_run_a_level),
         cmocka_unit_test(test_too_large),

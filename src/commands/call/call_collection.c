@@ -230,11 +230,6 @@ static uint64_t rows_random(struct tree_rows *rows)
 
 /* --- limits --- */
 
-static uint64_t time_ns_max(const struct call *c)
-{
-    return call_time_ns_max(c, in_cluster(c));
-}
-
 static uint64_t write_bytes_max(const struct call *c)
 {
     return in_cluster(c) ? large_command_bytes_max(c->node) : call_bulk_write_bytes_max(c->node);
@@ -277,7 +272,7 @@ static bool time_is_over(struct run *run)
     run->timed = true;
     run->took_ns = now_ns - run->begin_ns;
     const uint64_t *spent = spent_ns(c);
-    return (spent != NULL && *spent + run->took_ns > time_ns_max(c)) ||
+    return (spent != NULL && *spent + run->took_ns > call_time_ns_max(c)) ||
            (in_cluster(c) && clock_us - run->begin_clock_us > call_stall_us_max(c));
 }
 
@@ -682,14 +677,12 @@ static const char *way_out(const struct call *c)
 
 static void reply_limit(struct call *c, enum refusal_kind limit, const char *no_room)
 {
-    bool own_time = time_ns_max(c) == call_time_ns_max(c, false);
     switch (limit) {
     case REFUSAL_TIME:
         call_refuse(c, limit,
                     "ERR The command ran for longer than %" PRIu64
-                    " ms (%s), and has changed nothing. %s",
-                    time_ns_max(c) / 1000000,
-                    own_time ? "script-time-max" : "a third of election-timeout", way_out(c));
+                    " ms (script-time-max), and has changed nothing. %s",
+                    call_time_ns_max(c) / 1000000, way_out(c));
         break;
     case REFUSAL_REPLY_BYTES:
         if (call_reply_bytes_max(c) >> 20 < REPLY_MEBIBYTES_MAX) {

@@ -59,8 +59,5 @@ struct lease_notes *etcd_notes_of(const struct call *c, const struct open_key *s
         group_status(c->place->group, &status);
     else
         return NULL;
-    struct lease_notes *notes =
-        notes_in(shard, store->collection.nodes.head.object, status.raft.term);
-    notes->pads = c->place == NULL || shard->pads_leases;
-    return notes;
+    return notes_in(shard, store->collection.nodes.head.object, status.raft.term);
 }

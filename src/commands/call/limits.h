@@ -18,6 +18,6 @@ uint64_t call_bulk_write_bytes_max(const struct node *node);
 const char *call_write_limit_note(uint64_t bytes_max);
 
 /* The time limit of a script, or of a command on collections. */
-uint64_t call_time_ns_max(const struct call *c, bool in_cluster);
+uint64_t call_time_ns_max(const struct call *c);
 /* The limit on elapsed time in a cluster, for work that is otherwise limited by CPU time. */
 uint64_t call_stall_us_max(const struct call *c);

@@ -7,7 +7,7 @@
  * headers (command_reads_headers()) weighs nothing, but later ones see the length that it leaves.
  *
  * Tree nodes, and what scripts do, are not weighed. They are measured while they run, against
- * call_write_bytes_max(). Leaders of 0.4.0 and earlier weigh nothing. */
+ * call_write_bytes_max(). */
 #pragma once
 
 #include "base/map.h"

@@ -5,16 +5,10 @@
 
 #include "base/number.h"
 #include "catalog/category.h"
-#include "wire/version.h"
-
-#define RUN_NEEDS(NAME)            .run_feature = WIRE_FEATURE_##NAME
-#define RULE_NEEDS(NAME)           .rule_feature = WIRE_FEATURE_##NAME
-#define NEEDS(NAME)                RUN_NEEDS(NAME), RULE_NEEDS(NAME)
-#define RULE_AWAITS(NAME, instead) RULE_NEEDS(NAME), .rule_instead = (instead)
 
 static const struct command rows[] = {
 #define ROW(row_name, row_does, row_arity, row_flags, row_first, row_last, row_step, row_access, \
-            row_group, row_since, row_complexity, row_summary, row_syntax, ...)                  \
+            row_group, row_since, row_complexity, row_summary, row_syntax)                       \
     {.name = (row_name),                                                                         \
      .does = DO_##row_does,                                                                      \
      .screened = DO_##row_does == DO_none,                                                       \
@@ -28,8 +22,7 @@ static const struct command rows[] = {
      .since = (row_since),                                                                       \
      .complexity = (row_complexity),                                                             \
      .summary = (row_summary),                                                                   \
-     .syntax = (row_syntax),                                                                     \
-     __VA_ARGS__},
+     .syntax = (row_syntax)},
 #define CMD(...)            ROW(__VA_ARGS__)
 #define CONTAINER(...)      ROW(__VA_ARGS__)
 #define SUB(container, ...) ROW(__VA_ARGS__)
@@ -156,7 +149,6 @@ __attribute__((constructor)) static void table_build(void)
         }
         if (cmd->first != 0 && !may_be_logged(cmd))
             cmd->flags |= CMD_LANE;
-        CHECK(cmd->run_feature == 0 || (cmd->flags & CMD_LANE)); /* others pass no gate */
         cmd->key_access[0] = access_of(cmd, 0);
         cmd->key_access[1] = access_of(cmd, UINT_MAX); /* of SORT: the destination */
         uint64_t head = head_of((const uint8_t *)cmd->name, cmd->name_len);
@@ -336,55 +328,21 @@ bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, 
     return false;
 }
 
-/* IFDEQ and IFDNE only get an error, but not the one that older replicas would record. */
-static inline unsigned comparison_feature(struct slice word)
+/* IFDEQ and IFDNE only get an error, but not the one that an entry would record. */
+static inline bool is_comparison(struct slice word)
 {
     if (likely(word.len < strlen("ifeq") || lower(word.data[0]) != 'i'))
-        return 0;
-    if (slice_is_word(word, "ifeq"))
-        return WIRE_FEATURE_REDIS_74;
-    bool newer =
-        slice_is_word(word, "ifne") || slice_is_word(word, "ifdeq") || slice_is_word(word, "ifdne");
-    return newer ? WIRE_FEATURE_DELETES : 0;
+        return false;
+    return slice_is_word(word, "ifeq") || slice_is_word(word, "ifne") ||
+           slice_is_word(word, "ifdeq") || slice_is_word(word, "ifdne");
 }
 
-unsigned command_set_feature(const struct slice *argv, int argc)
+bool command_set_compares(const struct slice *argv, int argc)
 {
-    for (int i = 3; i + 1 < argc; i++) {
-        unsigned feature = comparison_feature(argv[i]);
-        if (feature != 0)
-            return feature;
-    }
-    return 0;
-}
-
-/* Of XADD and XTRIM. The options end at an entry's id, so a field may have an option's name. */
-static unsigned trim_feature(const struct slice *argv, int argc)
-{
-    for (int i = 2; i < argc; i++) {
-        struct slice word = argv[i];
-        if (slice_is_word(word, "keepref") || slice_is_word(word, "delref") ||
-            slice_is_word(word, "acked"))
-            return WIRE_FEATURE_DELETES;
-        if (slice_is_word(word, "nomkstream"))
-            continue;
-        if (!slice_is_word(word, "maxlen") && !slice_is_word(word, "minid") &&
-            !slice_is_word(word, "limit"))
-            break;
-        if (++i < argc && (slice_is_word(argv[i], "~") || slice_is_word(argv[i], "=")))
-            i++;
-    }
-    return 0;
-}
-
-uint64_t command_features(const struct command *cmd, const struct slice *argv, int argc)
-{
-    unsigned feature = cmd->run_feature;
-    if (cmd->does == DO_set)
-        feature = command_set_feature(argv, argc);
-    else if (cmd->does == DO_xadd || cmd->does == DO_xtrim)
-        feature = trim_feature(argv, argc);
-    return feature != 0 ? UINT64_C(1) << feature : 0;
+    for (int i = 3; i + 1 < argc; i++)
+        if (is_comparison(argv[i]))
+            return true;
+    return false;
 }
 
 bool command_reads_headers(const struct command *cmd, const struct slice *argv, int argc)
@@ -392,7 +350,7 @@ bool command_reads_headers(const struct command *cmd, const struct slice *argv, 
     switch (cmd->does) {
     case DO_set:
         for (int i = 3; i < argc; i++)
-            if (slice_is_word(argv[i], "get") || comparison_feature(argv[i]) != 0)
+            if (slice_is_word(argv[i], "get") || is_comparison(argv[i]))
                 return false;
         return true;
     case DO_delex:

@@ -94,7 +94,6 @@ struct command {
     enum command_does does;
     int16_t arity; /* with the name; negative: at least */
     int16_t first, last, step;
-    uint8_t run_feature, rule_feature; /* `builds` in commands.def; 0: none */
     uint64_t flags;
     uint8_t group;
     uint8_t name_len;
@@ -104,7 +103,6 @@ struct command {
     uint16_t id;
     const char *access; /* of keys, as key specs say it: "RO ACCESS"; one a spec, | between */
     const char *since, *complexity, *summary, *syntax;
-    const char *rule_instead;   /* of RULE_AWAITS(); else NULL */
     const struct command *subs; /* of a container: the rows that follow it in the table */
     uint16_t sub_count;
     uint8_t key_access[2]; /* enum command_access: of the first key; of the others */
@@ -185,10 +183,8 @@ static inline void command_keys_next(struct command_keys *k)
 /* Whether it is a SORT whose BY or GET reads other keys. Their names depend on the elements. */
 bool command_asks_for_keys(const struct command *cmd, const struct slice *argv, int argc);
 
-/* A bit for each feature that all members must know to run the command with these options. */
-uint64_t command_features(const struct command *cmd, const struct slice *argv, int argc);
-/* The feature that a SET needs because it compares the old value; 0: none. */
-unsigned command_set_feature(const struct slice *argv, int argc);
+/* Whether a SET has IFEQ or a similar option. */
+bool command_set_compares(const struct slice *argv, int argc);
 
 /* Whether the command needs only the headers of the strings at its keys (store/key.h). Its handler
  * must then read them with call_read_header(): replicas fetch no more before they run it. */

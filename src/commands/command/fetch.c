@@ -236,7 +236,7 @@ static bool out_of_time(const struct call *c, struct fetch_tries *tries)
     uint64_t now_us = (env->ops->ran_us != NULL ? env->ops->ran_us : env->ops->now_mono_us)(env);
     if (tries->overflowed_us == 0)
         tries->overflowed_us = now_us;
-    tries->late = now_us > tries->overflowed_us + call_time_ns_max(c, false) / 1000;
+    tries->late = now_us > tries->overflowed_us + call_time_ns_max(c) / 1000;
     return tries->late;
 }
 

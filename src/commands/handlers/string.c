@@ -36,7 +36,7 @@ struct set_options {
     int equal_arg;  /* index of the value after IFEQ or IFNE */
 };
 
-/* Only older builds put a comparison into a log entry. To them it is a syntax error, and all
+/* Only early releases put a comparison into a log entry. To them it was a syntax error, and all
  * replicas must agree. */
 static bool is_comparison(const struct call *c, int i, const char *name)
 {

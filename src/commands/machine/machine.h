@@ -77,7 +77,6 @@ enum machine_op {
     MACHINE_RESOLVE = 12,
     MACHINE_FORGET = 13,
     MACHINE_INDEX = 14,     /* a read: how far the log is applied */
-    MACHINE_SCRIPT = 15,    /* no entry: the leader runs a script (route/lane/lane_request.h) */
     MACHINE_BACKUP = 16,    /* no entry: a step of BACKUP BEGIN (route/backup/serve_backup.h) */
     MACHINE_SESSIONS = 17,  /* u64 ms: sessions end that were begun before it (requests.h) */
     MACHINE_ROWS = 19,      /* machine_writes.h */
@@ -104,11 +103,11 @@ enum machine_flags {
     MACHINE_TTLS = 2,
     MACHINE_REQUEST = 4,
     MACHINE_HOMES = 8,
-    MACHINE_LANE = 16, /* of RUN and EXEC: no entry, a lane runs it; needs WIRE_FEATURE_LANE */
+    MACHINE_LANE = 16, /* of RUN and EXEC: no entry, a lane runs it */
     MACHINE_CALLER = 32,
     MACHINE_SPREAD =
         64, /* with MACHINE_LANE: its keys are of any partitions (route/lane/lane_txn.h) */
-    MACHINE_LARGE = 128, /* in an entry it needs WIRE_FEATURE_LARGE */
+    MACHINE_LARGE = 128, /* the number of conditions is a u32 */
 };
 enum machine_scan_flags {
     SCAN_START = 1,
@@ -116,9 +115,9 @@ enum machine_scan_flags {
     SCAN_EXCLUSIVE = 4,
     SCAN_REVERSE = 8,
     SCAN_KEYS = 16,
-    SCAN_LOST = 32,    /* in a quorum keyspace: of what lost against concurrent writes */
-    SCAN_STRINGS = 64, /* builds without collections ignore it */
-    SCAN_CURSOR = 128, /* needs WIRE_FEATURE_HOME_SCANS */
+    SCAN_LOST = 32, /* in a quorum keyspace: of what lost against concurrent writes */
+    SCAN_STRINGS = 64,
+    SCAN_CURSOR = 128,
 };
 
 #define MACHINE_FORMAT      1
@@ -144,8 +143,8 @@ enum machine_outcome {
 /* Whether a command may be in an entry. Of several commands the highest counts. */
 enum machine_way {
     MACHINE_BY_ENTRY,
-    MACHINE_BY_ENTRY_ON_STRINGS, /* released logs have it; on a collection: MACHINE_TYPED */
-    MACHINE_BY_LANE,             /* older builds do not know it */
+    MACHINE_BY_ENTRY_ON_STRINGS, /* on a collection: MACHINE_TYPED */
+    MACHINE_BY_LANE,             /* replicas refuse it */
 };
 
 static inline enum machine_way machine_way_of(const struct command *cmd)
@@ -155,12 +154,12 @@ static inline enum machine_way machine_way_of(const struct command *cmd)
     return cmd->flags & CMD_LANE ? MACHINE_BY_LANE : MACHINE_BY_ENTRY_ON_STRINGS;
 }
 
-/* The way of a new request. A SET with a recent option takes the lane, so that logs hold only its
- * rows. Older builds do log it, so replicas judge entries by machine_way_of(). */
+/* The way of a new request. A SET that compares takes the lane, as in an entry that is a syntax
+ * error. Early releases did log it, so replicas judge entries by machine_way_of(). */
 static inline enum machine_way machine_way_with(const struct command *cmd, const struct slice *argv,
                                                 int argc)
 {
-    if (argc > 4 && cmd->does == DO_set && command_set_feature(argv, argc) != 0)
+    if (argc > 4 && cmd->does == DO_set && command_set_compares(argv, argc))
         return MACHINE_BY_LANE;
     return machine_way_of(cmd);
 }

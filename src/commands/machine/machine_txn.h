@@ -15,7 +15,7 @@
  *
  * The lock on a key covers the nodes of its collection, and the row that names their owner. Steps
  * name such a row by the key's database and MACHINE_KEY_NODE, so a flush closes head and nodes
- * together. No step has that flag, or MACHINE_KEY_TYPED, until WIRE_FEATURE_TYPES is on.
+ * together.
  *
  * A transaction is named by node, stamp and shard of its coordinator, and never again. Its stamp's
  * time ends it: MACHINE_TXN_LIFE_MS later it is locked and committed nowhere, so nothing has to be
@@ -33,7 +33,7 @@
  * Results, in which a record is u8 enum machine_found | u64 expire_ms | u32 length | value:
  *
  *   LOCK, LOCK_MORE  u64 stamp | a record for each key with MACHINE_KEY_WANTED
- *                    | the u64 stamp of each of them, from builds with WIRE_FEATURE_LANE
+ *                    | the u64 stamp of each of them
  *   NODES            a record for each of the first keys, at least one
  *   PUSH, RESOLVE    u8
  *
@@ -63,7 +63,7 @@ enum machine_txn_flags {
     MACHINE_TXN_FREES = 4,   /* LOCK: it does nothing but delete */
     MACHINE_TXN_MOVES = 8,   /* LOCK: it commits only if it is a move (reserve.h) */
     MACHINE_TXN_LONG = 16,   /* LOCK: its result may be as long as the reply of a read */
-    MACHINE_TXN_SHORT = 128, /* PEEK: a long result is MACHINE_BAD; older builds ignore this */
+    MACHINE_TXN_SHORT = 128, /* PEEK: a long result is MACHINE_BAD */
 };
 
 enum machine_key_flags {
@@ -72,7 +72,7 @@ enum machine_key_flags {
     MACHINE_KEY_DELETE = 4,
     MACHINE_KEY_TYPED = 8, /* the value is the head of a collection */
     MACHINE_KEY_NODE = 16, /* a row of the database's keyspace of nodes; it has no lock */
-    /* With WANTED: the record of any key is an empty string. Older builds send the value. */
+    /* With WANTED: the record of any key is an empty string. */
     MACHINE_KEY_BARE = 32,
 };
 

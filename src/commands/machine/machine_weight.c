@@ -46,7 +46,7 @@ static void weigh_commands(struct machine_weight *w, const struct machine_opened
                    (const struct call_key *)(const void *)m->keys.data,
                    m->keys.len / sizeof(struct call_key));
         if (unlikely(w->weight.loaded_bytes >= CALL_EDIT_BYTES_MIN) && o->commands == 1 &&
-            m->shard->edits && is_edit(item.command)) {
+            is_edit(item.command)) {
             const struct key *key = &((const struct call_key *)(const void *)m->keys.data)->key;
             w->edits = key->hash;
             w->active_bytes = engine_active_bytes(m->shard->engine, key);

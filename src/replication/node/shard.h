@@ -99,11 +99,8 @@ struct shard {
      * then later than now_us. */
     int64_t wall_ahead_ms;
     uint64_t slew_base_us;
-    uint64_t late_us; /* how far shard_turn_late() has moved now_us in this turn */
-    bool runs_long;   /* all members know WIRE_FEATURE_BUSY, so a long turn causes no election */
-    bool edits;       /* all members know WIRE_FEATURE_EDITS */
-    bool pads_leases; /* all members know WIRE_FEATURE_LEASE_NOTES */
-    uint64_t turn;    /* number of the current turn, from 1 */
+    uint64_t late_us;        /* how far shard_turn_late() has moved now_us in this turn */
+    uint64_t turn;           /* number of the current turn, from 1 */
     uint64_t committed_turn; /* replies that depend on turns <= this may leave */
     uint64_t lsn;            /* end of what this shard wrote to the log */
     uint64_t writes;         /* records put by this thread, replicated ones too; relaxed atomic */

@@ -2,7 +2,6 @@
  *
  * A standalone node changes users with all shards held, and replies once they are stored. In a
  * cluster a change is a command to the cluster log. */
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,7 +17,6 @@
 #include "command/pending.h"
 #include "command/relay_ops.h"
 #include "node/timing.h"
-#include "wire/version.h"
 
 #define FOLLOW_LOOK_US 200
 #define FOLLOW_US_MAX  1000000
@@ -155,7 +153,7 @@ static void on_look(struct env_timer *timer)
 static void follow(struct call *c, const struct cluster_result *result, int64_t deleted, bool more)
 {
     struct env *env = c->shard->env;
-    /* ST_EXISTS: the feature is already on */
+    /* ST_EXISTS: another node has brought its users first */
     bool again = result->st == ST_AGAIN || result->st == ST_EXISTS;
     if (result->st < 0 && !again) {
         cluster_reply_refusal(c, 0, result);
@@ -197,21 +195,16 @@ static void on_prepared(struct call *c, const struct cluster_result *result)
         follow(c, result, -1, false);
 }
 
-/* Whether the feature is on, and the cluster log has the users from this node's standalone time. If
- * not, proposes the missing step and reruns the command afterwards, or replies with an error. */
-static bool is_prepared(struct call *c, const struct cluster_view *view)
+/* Whether the cluster log has users. If not, proposes those from this node's standalone time and
+ * reruns the command afterwards, or replies with an error. */
+static bool is_prepared(struct call *c)
 {
     BUFFER_AUTO struct buffer text = {0};
-    struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_USERS}};
-    bool on = (cluster_state_features(view->state) >> WIRE_FEATURE_USERS & 1) != 0;
-    if (on && c->front->users_epoch != 0)
+    if (c->front->users_epoch != 0)
         return true;
-    if (on) {
-        users_encode(c->front->users, &text);
-        command = (struct cluster_command){.code = CLUSTER_USERS_BEGIN,
-                                           .users_begin = {.users = buffer_slice(&text)}};
-    }
+    users_encode(c->front->users, &text);
+    const struct cluster_command command = {.code = CLUSTER_USERS_BEGIN,
+                                            .users_begin = {.users = buffer_slice(&text)}};
     if (text.len > UINT16_MAX)
         reply_error(c, "ERR the rules of the users that this node had as a standalone server are "
                        "longer than 64 KiB: they can't be the cluster's");
@@ -220,75 +213,12 @@ static bool is_prepared(struct call *c, const struct cluster_view *view)
     return false;
 }
 
-static bool rules_name(struct slice rules, const char *command)
-{
-    size_t end = 1 + strlen(command);
-    while (rules.len > 0) {
-        struct slice word = slice_word(&rules);
-        if (word.len < end || (word.data[0] != '+' && word.data[0] != '-'))
-            continue;
-        /* The name may be followed by an argument, or by the end of a selector. */
-        if ((word.len == end || word.data[end] == '|' || word.data[end] == ')') &&
-            slice_is_word(slice_make(word.data + 1, end - 1), command))
-            return true;
-    }
-    return false;
-}
-
-/* A command that the rules name, and whose rule_feature is off; of several, that with the lowest
- * feature. `awaiting` selects the rows with RULE_AWAITS(), or the others. NULL: none. */
-static const struct command *named_too_early(const struct cluster_view *view, struct slice rules,
-                                             bool awaiting)
-{
-    const struct command *found = NULL;
-    for (const struct command *cmd = command_table; cmd < command_table + command_table_len;
-         cmd++) {
-        if (cmd->rule_feature == 0 || (cmd->rule_instead != NULL) != awaiting ||
-            (cluster_state_features(view->state) >> cmd->rule_feature & 1))
-            continue;
-        if ((found == NULL || cmd->rule_feature < found->rule_feature) &&
-            rules_name(rules, cmd->name))
-            found = cmd;
-    }
-    return found;
-}
-
-/* Refuses rules that older members can't parse, and whose feature no rule may switch on. */
-static bool all_can_read(struct call *c, const struct cluster_view *view, struct slice rules)
-{
-    const struct command *cmd = named_too_early(view, rules, true);
-    if (cmd == NULL)
-        return true;
-    char name[UINT8_MAX + 1] = "";
-    for (unsigned i = 0; i < cmd->name_len; i++)
-        name[i] = (char)toupper(cmd->name[i]);
-    reply_error(c, "ERR A rule can name %s only once feature %u is on. Until then use %s", name,
-                cmd->rule_feature, cmd->rule_instead);
-    return false;
-}
-
-/* Returns false if it has proposed a feature that the rules need; the command then runs again. */
-static bool is_prepared_for(struct call *c, const struct cluster_view *view, struct slice rules)
-{
-    const struct command *cmd = named_too_early(view, rules, false);
-    if (cmd == NULL)
-        return true;
-    const struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = cmd->rule_feature}};
-    cluster_change_judged(c, &command, on_prepared);
-    return false;
-}
-
 static void set_in_cluster(struct call *c, const struct user *u, cluster_then_fn *then)
 {
     BUFFER_AUTO struct buffer rules = {0};
-    const struct cluster_view *view = cluster_look(c);
-    if (view == NULL || !is_prepared(c, view))
+    if (cluster_look(c) == NULL || !is_prepared(c))
         return;
     user_text(u, &rules);
-    if (!all_can_read(c, view, buffer_slice(&rules)) ||
-        !is_prepared_for(c, view, buffer_slice(&rules)))
-        return;
     struct cluster_command command = {.code = CLUSTER_USER_SET,
                                       .user_set = {.name = slice_str(u->name),
                                                    .epoch = c->front->users_epoch,
@@ -300,8 +230,7 @@ static void set_in_cluster(struct call *c, const struct user *u, cluster_then_fn
 static void drop_in_cluster(struct call *c, const struct users *rest, cluster_then_fn *then)
 {
     BUFFER_AUTO struct buffer names = {0};
-    const struct cluster_view *view = cluster_look(c);
-    if (view == NULL || !is_prepared(c, view))
+    if (cluster_look(c) == NULL || !is_prepared(c))
         return;
     for (unsigned i = 0; i < c->front->users->count; i++) {
         const char *name = c->front->users->of[i]->name;

@@ -2,9 +2,9 @@
  *
  * A standalone node applies and logs the change with all shards held. In a cluster:
  *
- *   1. The change is tried on a copy, so that a refused one switches no feature on. One that
- *      alters nothing ends here too, unless steps 3 and 4 of the last change may be under way.
- *   2. The cluster log switches WIRE_FEATURE_FUNCTIONS on, and applies the change.
+ *   1. The change is tried on a copy. A refused one ends here. So does one that alters nothing,
+ *      unless steps 3 and 4 of the last change may be under way.
+ *   2. The cluster log applies the change.
  *   3. The new state is sent to all members.
  *   4. If one does not confirm it, the reply waits for its lease (route/nodes/libraries_lease.h).
  */
@@ -21,7 +21,6 @@
 #include "node/node_libraries.h"
 #include "node/timing.h"
 #include "route/nodes/libraries_lease.h"
-#include "wire/version.h"
 
 /* With a margin for clocks of different speed, and for views on their way to shards. */
 #define LEASE_WAIT_US (LIBRARIES_LEASE_US + 100000)
@@ -103,29 +102,11 @@ static struct cluster_libraries request_of(const struct call *c, struct slice ch
     return (struct cluster_libraries){cluster_look_shown(c) ? c->shard->view->self : 0, change};
 }
 
-static void propose(struct call *c, struct slice change)
-{
-    struct cluster_command command = {.code = CLUSTER_LIBRARIES,
-                                      .libraries = request_of(c, change)};
-    cluster_change_judged(c, &command, on_applied);
-}
-
-static void on_switched(struct call *c, const struct cluster_result *result)
-{
-    BUFFER_AUTO struct buffer change = {0};
-    if (result->st < 0 && result->st != ST_EXISTS)
-        cluster_reply_refusal(c, 0, result);
-    else if (functions_read_change(c, &change))
-        propose(c, buffer_slice(&change));
-}
-
 static void change_in_cluster(struct call *c, struct slice change)
 {
-    const struct cluster_command feature = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_FUNCTIONS}};
     const struct cluster_state *state = c->shard->view->state;
     const struct cluster_libraries request = request_of(c, change);
-    bool on = cluster_state_features(state) >> WIRE_FEATURE_FUNCTIONS & 1;
+    const struct cluster_command command = {.code = CLUSTER_LIBRARIES, .libraries = request};
     bool settled =
         functions_age_us(c->front) > timing_wait_us(c->node, CLUSTER_SPREAD_US) + LEASE_WAIT_US;
     BUFFER_AUTO struct buffer copy = {0};
@@ -137,10 +118,8 @@ static void change_in_cluster(struct call *c, struct slice change)
         reply_result(c, st, error);
     else if (c->in_exec)
         reply_error(c, "ERR libraries can't be changed by a transaction in a cluster");
-    else if (on)
-        propose(c, change);
     else
-        cluster_change_judged(c, &feature, on_switched);
+        cluster_change_judged(c, &command, on_applied);
 }
 
 /* --- the commands --- */

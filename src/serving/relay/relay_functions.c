@@ -3,10 +3,8 @@
  * script. */
 #include "command/atomic/functions.h"
 #include "command/atomic/multi.h"
-#include "node/node_libraries.h"
 #include "node/timing.h"
 #include "relay/relay_private.h"
-#include "wire/version.h"
 
 #define POLL_US_MIN 200
 #define POLL_US_MAX 20000
@@ -30,14 +28,6 @@ static bool runs(const struct session *s, const struct command *cmd,
     return false;
 }
 
-/* The view lacks the feature at first while a standalone node's libraries enter its new cluster, or
- * while the state with the first library is on its way to this shard. */
-static bool may_have_libraries(const struct front *f)
-{
-    return (f->reach->features >> WIRE_FEATURE_FUNCTIONS & 1) || f->node->libraries.len > 0 ||
-           node_libraries_in_cluster(f->node);
-}
-
 static enum verdict refuse(struct session *s, struct call *c, const char *text)
 {
     if (gather_first(s))
@@ -55,9 +45,6 @@ enum verdict relay_functions_admit(struct session *s, struct call *c)
     struct reach *r = s->front->reach;
     if (likely(!runs(s, c->command, uses_libraries)) || r->view->removed)
         return VERDICT_RUN;
-    if (!may_have_libraries(s->front))
-        return runs(s, c->command, functions_calls) ? refuse(s, c, FUNCTIONS_NOT_FOUND_TEXT)
-                                                    : VERDICT_RUN;
     uint64_t now_us = r->looked_us; /* taken after the command was received */
     if (s->libraries_since_us == 0)
         s->libraries_since_us = now_us;

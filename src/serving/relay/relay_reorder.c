@@ -3,13 +3,12 @@
 #include "base/planted.h"
 #include "command/atomic/multi.h"
 #include "ring/slot.h"
-#include "wire/version.h"
 
 bool relay_reorder_is_on(const struct session *s)
 {
     const struct reach *r = s->front->reach;
     return s->front->settings->pipeline_reorder && r->spaces.home[s->db] == SLOT_NO_HOME &&
-           !(r->quorum >> s->db & 1) && (r->features >> WIRE_FEATURE_DELETES & 1);
+           !(r->quorum >> s->db & 1);
 }
 
 bool relay_reorder_admits(const struct relay *y)

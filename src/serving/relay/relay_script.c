@@ -19,8 +19,6 @@
 #include "relay/relay_reorder.h"
 #include "route/lane/lane_request.h"
 #include "route/nodes/script_nodes.h"
-#include "route/types_switch.h"
-#include "wire/version.h"
 
 #define TEXT_SENT_BYTES_MAX 1024 /* EVALSHA of a text up to this size is sent as EVAL */
 /* A connection sends its scripts in windows, and each window is answered as a whole. Its size is
@@ -30,11 +28,6 @@
 #define WINDOW_US        1000000
 #define WINDOW_SPREAD_US 5000000
 #define WINDOW_FIRST     4
-
-static bool has_feature(const struct session *s, enum wire_feature feature)
-{
-    return (s->front->reach->features >> feature & 1) != 0;
-}
 
 /* --- texts --- */
 
@@ -73,22 +66,19 @@ static bool fits_lane(const struct session *s, const struct call *c)
 {
     const struct front *f = s->front;
     bool limited = relay_limited_caller(c->caller) != NULL;
-    if ((s->request_number != 0 && !types_on(f->reach)) ||
-        (c->caller != NULL && audit_has_data(f)) ||
-        (limited && (f->users_epoch == 0 || (f->audits & AUDIT_DENIED))))
-        return false; /* it needs MACHINE_ROWS, or this node's audit log or users */
-    return has_feature(s, WIRE_FEATURE_LANE) || (has_feature(s, WIRE_FEATURE_SCRIPTS) && !limited &&
-                                                 c->key_count > 0 && c->db < NODE_DBS);
+    /* Otherwise it needs this node's audit log or users. */
+    return !(c->caller != NULL && audit_has_data(f)) &&
+           !(limited && (f->users_epoch == 0 || (f->audits & AUDIT_DENIED)));
 }
 
 bool relay_lane_may_run(const struct session *s, const struct call *c)
 {
-    return has_feature(s, WIRE_FEATURE_LANE) && fits_lane(s, c) && !is_tracked(c->caller);
+    return fits_lane(s, c) && !is_tracked(c->caller);
 }
 
 bool relay_scripts_fit_lane(const struct session *s, const struct call *c, struct buffer *caller)
 {
-    if (!has_feature(s, WIRE_FEATURE_LANE) || !fits_lane(s, c))
+    if (!fits_lane(s, c))
         return false;
     lane_request_write_caller(caller, s->front, relay_limited_caller(c->caller));
     return true;
@@ -104,22 +94,20 @@ void relay_touch_spreading(struct session *s, unsigned db)
 static void request_add(struct relay *y, const struct call *c, uint16_t partition, bool spread)
 {
     const struct session *s = y->gather.session;
-    bool lane = has_feature(s, WIRE_FEATURE_LANE), reads = (c->command->flags & CMD_READONLY) != 0;
+    bool reads = (c->command->flags & CMD_READONLY) != 0;
     MEM_AUTO struct slice *argv = mem_dup(c->argv, (size_t)c->argc * sizeof(*argv));
     struct slice text = eval_text(c);
     BUFFER_AUTO struct buffer caller = {0};
     struct machine_head head;
     struct buffer *out;
     /* A numbered request must keep the client's exact command, as it does in a transaction. */
-    if (!functions_calls(c->command) &&
-        (!lane || (text.len <= TEXT_SENT_BYTES_MAX && s->request_number == 0))) {
+    if (!functions_calls(c->command) && text.len <= TEXT_SENT_BYTES_MAX && s->request_number == 0) {
         argv[0] = slice_str(reads ? "EVAL_RO" : "EVAL");
         argv[1] = text;
     }
     relay_head(s, c, &head);
     lane_request_write_caller(&caller, s->front, relay_limited_caller(c->caller));
-    head.op = lane ? MACHINE_RUN : MACHINE_SCRIPT;
-    head.lane = lane;
+    head.lane = true;
     head.spread = spread;
     head.caller = buffer_slice(&caller);
     head.dbs = UINT64_C(1) << c->db;
@@ -142,7 +130,7 @@ static enum verdict gather_script(struct session *s, struct call *c, uint16_t pa
     for (int i = 0; i < c->key_count; i++)
         session_touch(s, c->keys[i].key.partition);
     y->ordered |= spread || s->request_number != 0;
-    y->gather.full |= ++y->scripts >= window || !has_feature(s, WIRE_FEATURE_LANE);
+    y->gather.full |= ++y->scripts >= window;
     return relay_gathered(y, c);
 }
 
@@ -188,8 +176,7 @@ enum verdict relay_script(struct session *s, struct call *c)
     bool fits = fits_lane(s, c), one = c->key_count > 0 && relay_one_entry(s, c);
     bool spread = !one && relay_may_spread(s, c) && relay_is_contended(s, c);
     uint16_t partition = one ? c->keys[0].key.partition : spread ? relay_spread_partition(s) : 0;
-    bool joins = fits && !is_tracked(c->caller) && (one || spread) &&
-                 has_feature(s, WIRE_FEATURE_LANE) && eval_text(c).data != NULL &&
+    bool joins = fits && !is_tracked(c->caller) && (one || spread) && eval_text(c).data != NULL &&
                  s->gather != NULL && relay_get(s)->txns == NULL &&
                  (route_only(relay_get(s)->route, partition) ||
                   (one && s->request_number == 0 && relay_reorder_admits(relay_get(s))));

@@ -126,7 +126,7 @@ static void round_free(struct partitions *x)
     *x = (struct partitions){0};
 }
 
-/* Sends no level for a strong keyspace: its leaders may run older builds, which reject levels. */
+/* Only quorum keyspaces have levels. */
 static uint8_t level_of(const struct call *c)
 {
     return c->front->reach->quorum >> c->db & 1 ? c->level : CLUSTER_LEVEL_DEFAULT;

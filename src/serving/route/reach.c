@@ -260,7 +260,8 @@ static void spaces_follow(struct front *f, const struct cluster_view *view)
         spaces->ttl_ms[db] = k != NULL ? k->ttl_ms : 0;
         spaces->home[db] = k != NULL ? k->home : SLOT_NO_HOME;
         spaces->layer[db] = k != NULL ? k->layer : 0;
-        f->reach->had_homes |= k != NULL && (k->home != SLOT_NO_HOME || k->former_home != SLOT_NO_HOME);
+        f->reach->had_homes |=
+            k != NULL && (k->home != SLOT_NO_HOME || k->former_home != SLOT_NO_HOME);
         if (spaces->layer[db] != 0)
             f->layers = spaces->layer;
         f->reach->numbers[db] =
@@ -321,19 +322,13 @@ struct users_brought {
     struct front *front;
 };
 
-static void users_bring(struct front *f);
-
 static void users_done(struct cluster_proposal *p, int st, const struct cluster_result *result)
 {
     struct users_brought *b = container_of(p, struct users_brought, proposal);
-    struct front *f = b->front;
     bool done = st == 0 && (result->st == 0 || result->st == ST_EXISTS);
-    free(b); /* and with it *result */
-    if (f->reach == NULL)
-        return;
-    f->reach->users_asked = false;
-    if (done)
-        users_bring(f); /* the next step; else it is tried again with the next view */
+    if (!done && b->front->reach != NULL)
+        b->front->reach->users_asked = false; /* tried again with the next view */
+    free(b);
 }
 
 /* The node that stood alone brings its users into the cluster that it has become. So does a node
@@ -344,21 +339,18 @@ static void users_bring(struct front *f)
     const struct cluster_state *s = r->view->state;
     unsigned members;
     if (likely(!__atomic_load_n(&f->node->users_told, __ATOMIC_RELAXED)) || f->users_epoch != 0 ||
-        f->shard->id != 0 || r->users_asked || r->view->removed || cluster_state_map(s) == NULL ||
-        !(r->features >> WIRE_FEATURE_USERS & 1))
+        f->shard->id != 0 || r->users_asked || r->view->removed || cluster_state_map(s) == NULL)
         return;
     cluster_state_members(s, &members);
     r->users_first |= members == 1 && cluster_state_member(s, r->view->self) != NULL;
     if ((!r->users_first && f->node->hooks.users_read == NULL) ||
-        r->view->trust != CLUSTER_CONFIRMED)
+        r->view->trust != CLUSTER_CONFIRMED ||
+        !(cluster_state_features(s) >> WIRE_FEATURE_USERS & 1))
         return;
     BUFFER_AUTO struct buffer users = {0}, bytes = {0};
     users_encode(f->users, &users);
-    struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_USERS}};
-    if (cluster_state_features(s) >> WIRE_FEATURE_USERS & 1)
-        command = (struct cluster_command){.code = CLUSTER_USERS_BEGIN,
-                                           .users_begin = {.users = buffer_slice(&users)}};
+    const struct cluster_command command = {.code = CLUSTER_USERS_BEGIN,
+                                            .users_begin = {.users = buffer_slice(&users)}};
     if (users.len > UINT16_MAX) {
         log_event(LOG_ERROR, "users_not_brought",
                   "text=the rules of all users are longer than 64 KiB: run ACL SETUSER on this "
@@ -455,9 +447,6 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     r->self = view->self;
     events_follow(f, view->state);
     r->features = features_of(view);
-    f->shard->runs_long = r->features >> WIRE_FEATURE_BUSY & 1;
-    f->shard->edits = r->features >> WIRE_FEATURE_EDITS & 1;
-    f->shard->pads_leases = r->features >> WIRE_FEATURE_LEASE_NOTES & 1;
     spaces_follow(f, view);
     reshard_follow_view(r);
     if (first)

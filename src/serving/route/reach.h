@@ -90,8 +90,7 @@ struct reach {
     struct cluster_view *view; /* the one looked at last */
     bool clustered;
     bool events_brought; /* this node's own setting of events was given to the cluster */
-    bool users_asked;    /* a step of bringing the node's users is under way */
-    bool types_asked;    /* types_switch.c's: a proposal is under way */
+    bool users_asked;    /* the node's users are being proposed */
     bool users_first;    /* this node was the cluster's only member */
     uint64_t self;
     uint64_t features; /* of wire/version.h, a bit each: those that all members know */
@@ -164,10 +163,8 @@ struct reach {
     struct env_timer sweep_timer;
     uint64_t late_stamp; /* the last given beyond the clock to a transaction */
     unsigned pushing;
-    unsigned push_asks;    /* of them, that wait for a coordinator's word */
-    uint64_t swept_us;     /* leaders were looked at */
-    int64_t wall_ahead_ms; /* the wall clock's lead over the monotonic one; 0: not looked at yet */
-    uint64_t wall_set_us;  /* that changed then; 0: never */
+    unsigned push_asks; /* of them, that wait for a coordinator's word */
+    uint64_t swept_us;  /* leaders were looked at */
     struct env_timer timer;
 };
 
@@ -204,11 +201,3 @@ static inline void reach_buffer_rest(struct buffer *b)
         buffer_free(b);
     buffer_clear(b);
 }
-
-/* --- reach_clock.c --- */
-
-/* This node's wall clock now. env's now_wall_ms() may be that of the turn's begin, which a disk
- * that hangs puts seconds back. */
-uint64_t reach_wall_ms(const struct reach *r);
-/* This node's wall clock was not set within the last minute, as far as the monotonic one tells. */
-bool reach_clock_steady(struct reach *r);

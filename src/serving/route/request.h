@@ -43,8 +43,8 @@ enum serve_outcome {
     SERVE_UNCERTAIN, /* a write may or may not be applied; a read was not served */
 };
 
-/* What a request was waiting for when its time ended. It is the one byte of a SERVE_BUSY's result,
- * which builds up to 0.5.0 neither send nor read. */
+/* What a request was waiting for when its time ended. It is the one byte of a SERVE_BUSY's result.
+ */
 enum serve_lack { SERVE_LACKS_NOTHING, SERVE_LACKS_MEMORY, SERVE_LACKS_LINK };
 
 struct route_request {

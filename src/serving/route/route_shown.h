@@ -33,6 +33,5 @@ void route_shown_collect(const struct reach *r, const uint64_t *places, struct s
                          uint64_t *stamp);
 void route_shown_free(struct reach *r);
 
-/* Appends a result's trailer: shown writes | u64 stamp | u8 length of both. Older builds neither
- * send nor read the stamp. */
+/* Appends a result's trailer: shown writes | u64 stamp | u8 length of both. */
 void route_shown_add(struct buffer *result, const struct shown *shown);

@@ -18,7 +18,6 @@
 #include "route/rpc_deadline.h"
 #include "route/rpc_format.h"
 #include "route/rpc_serve.h"
-#include "wire/version.h"
 
 /* At most so many were given by the other life since the one who tells was last asked. */
 #define UNHEARD_IDS (UINT64_C(1) << 32)
@@ -86,7 +85,7 @@ struct rpc *rpc_send(struct front *f, uint64_t node, const struct route_request 
     buffer_append_u16(body, (uint16_t)count);
     for (unsigned i = 0; i < count; i++)
         item_write(body, requests[i]);
-    if (unlikely(terms->writer != 0) && (r->features >> WIRE_FEATURE_TRACKING & 1))
+    if (unlikely(terms->writer != 0))
         buffer_append_u64(body, terms->writer);
     struct reach_peer *p = reach_peer(r, node);
     if (p->owed++ == 0)

@@ -20,32 +20,6 @@ static uint64_t queue_us(const struct raft_message *ask)
     return (ask->ask.until & ASK_UNTIL_QUEUES) != 0 ? QUEUE_US : 0;
 }
 
-/* --- by the wall clock, with older builds --- */
-
-/* Converts last_us to wall time. Returns 0, meaning no deadline, after a recent clock step. */
-static uint64_t wall_until_ms(struct reach *r, uint64_t last_us)
-{
-    uint64_t wall_ms = reach_wall_ms(r); /* first, so that a pause here cannot extend it */
-    uint64_t now_us = front_now_us(r->front);
-    if (!reach_clock_steady(r))
-        return 0;
-    return wall_ms + (last_us > now_us ? (last_us - now_us) / 1000 : 0);
-}
-
-/* How much longer the asker will wait, or the maximum if that is unknown. */
-static uint64_t wall_left_us(struct reach *r, uint64_t from, const struct raft_message *ask)
-{
-    uint64_t until_ms = ask->ask.until & ~ASK_UNTIL_FLAGS;
-    const struct cluster_peer *peer = cluster_view_peer(r->view, from);
-    if (until_ms < ASK_UNTIL_MS_MIN || until_ms > INT64_MAX / 2 || peer == NULL ||
-        !peer->clock_known || !reach_clock_steady(r))
-        return timing_command_us(r->front->node) + queue_us(ask);
-    int64_t left_ms = (int64_t)until_ms - ((int64_t)reach_wall_ms(r) + peer->clock_ahead_ms);
-    return left_ms > 0 ? (uint64_t)left_ms * 1000 : 0;
-}
-
-/* --- by the receiver's deadline clock --- */
-
 /* The first shard to get here picks the random offset for all shards. */
 void rpc_deadline_init(struct reach *r)
 {
@@ -72,9 +46,6 @@ static uint64_t at_least_us(const struct reach *r, uint64_t us)
 void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct raft_message *ask)
 {
     const struct reach_peer *p = reach_peer(r, node);
-    ask->ask.until |= wall_until_ms(r, due_us + queue_us(ask));
-    if (PLANTED(route_deadline_by_wall_clock))
-        return;
     uint64_t age_us = front_now_us(r->front) - p->clock_heard_us;
     bool known = p->clock != 0 && due_us > p->clock_heard_us &&
                  age_us < AGE_TIMEOUTS * timing_command_us(r->front->node);
@@ -106,13 +77,12 @@ void rpc_deadline_refresh(struct reach *r)
     }
 }
 
-struct rpc_deadline rpc_deadline_take(struct reach *r, uint64_t from,
-                                      const struct raft_message *ask)
+struct rpc_deadline rpc_deadline_take(struct reach *r, const struct raft_message *ask)
 {
     uint64_t now_us = front_now_us(r->front), own_us = timing_command_us(r->front->node);
     uint64_t left_us, last_us;
     if (ask->term == 0) {
-        last_us = left_us = wall_left_us(r, from, ask);
+        last_us = left_us = own_us + queue_us(ask);
     } else {
         left_us = ask->term - rpc_deadline_clock(r); /* wraps when the deadline has passed */
         left_us = left_us <= AHEAD_US_MAX ? left_us : 0;

@@ -12,10 +12,7 @@
  * An asker sends an expired deadline if it has no reading, or one so old that the drift allowance
  * would use much of the write's time. Its writes come back as SERVE_BUSY with a reading, and are
  * resent. Idle members are pinged in turn, which avoids this round trip in clusters of up to about
- * 50 nodes.
- *
- * Older builds know only a deadline by the asker's wall clock, which every ASK still carries
- * (rpc_format.h). With them there is no deadline for a minute after a wall clock was stepped. */
+ * 50 nodes. */
 #pragma once
 
 #include <stdbool.h>
@@ -28,10 +25,10 @@ void rpc_deadline_init(struct reach *r);
 
 /* --- the asker --- */
 
-/* Writes the deadline into an ASK for `node`. The ASK's flags must be set first. due_us is on this
+/* Writes the deadline into an ASK for `node`. due_us is on this
  * node's monotonic clock. */
 void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct raft_message *ask);
-/* Records the clock reading in an ANSWER from `node`. Older builds send 0. */
+/* Records the clock reading in an ANSWER from `node`. */
 void rpc_deadline_heard(struct reach *r, uint64_t node, uint64_t clock);
 /* Several times a second: pings the next member whose reading is old. Each shard of each node does
  * this, so the rate must not grow with the cluster, or when answers are slow. */
@@ -45,5 +42,4 @@ struct rpc_deadline { /* by this node's monotonic clock, as in struct serve_batc
     uint64_t due_us;  /* no write is begun from then on; at most cluster-timeout from now */
     uint64_t last_us; /* replaces due_us for a queued script that arrived in time */
 };
-struct rpc_deadline rpc_deadline_take(struct reach *r, uint64_t from,
-                                      const struct raft_message *ask);
+struct rpc_deadline rpc_deadline_take(struct reach *r, const struct raft_message *ask);

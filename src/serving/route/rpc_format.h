@@ -6,21 +6,19 @@
  *   ASK:    u8 format 1 | u16 n | n x (u16 partition | u8 write + 2 * kind + 16 * level
  *           | u32 length | command)
  * If 8 is added to that u8, the writes that the client has seen (replica/shown.h) precede the
- * command. With WIRE_FEATURE_TRACKING a u64 may follow the items: their writer (acl/caller.h).
+ * command. A u64 may follow the items: their writer (acl/caller.h).
  *
  *   ANSWER: u8 format 1 | u16 n | n x (u8 enum serve_outcome | u64 leader | u32 length | result)
  *
  * An ASK without items is a ping. A u64 may follow: the id of an earlier ASK whose answer is no
- * longer wanted. Older builds do not read it.
+ * longer wanted.
  *
  * An ANSWER with id ASK_TOLD_ID reports a dropped ASK. It has no
  * items, only a u64: the highest id seen from the asker.
  *
  * Deadlines (rpc_deadline.h) are in microseconds, in the header's `term`. In an ANSWER it is the
- * sender's deadline clock, and in an ASK the deadline by that clock. Older builds send 0 there and
- * do not read it. If an ASK has 0, `until` applies: flags, and the deadline in milliseconds by the
- * asker's wall clock, or 0. The oldest builds send their map's epoch in `until`, which is far
- * smaller, and do not read it. */
+ * sender's deadline clock, and in an ASK the deadline by that clock. An ASK without a deadline
+ * has 0 there. `until` has only flags; 0.7.0 fills its other bits, but does not need them. */
 #pragma once
 
 #define ASK_FORMAT            1
@@ -37,6 +35,4 @@
 /* The asker waits for a lane (lane.h) as long as it gets keepalives. Once a second, an ANSWER
  * without items reports that the commands are still queued or running. */
 #define ASK_UNTIL_QUEUES (UINT64_C(1) << 62)
-#define ASK_UNTIL_FLAGS  (ASK_UNTIL_PASS | ASK_UNTIL_QUEUES)
 #define ASK_WORD_US      1000000
-#define ASK_UNTIL_MS_MIN (UINT64_C(1) << 40) /* the year 2004; lower values are not times */

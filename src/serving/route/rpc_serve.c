@@ -23,7 +23,6 @@
 #include "route/rpc_deadline.h"
 #include "route/rpc_format.h"
 #include "route/serve/serve.h"
-#include "wire/version.h"
 
 /* Results beyond this size of an answer can't be sent. A write's outcome is then uncertain. */
 #define ANSWER_BYTES_MAX (MESSAGE_BYTES_MAX - (1u << 16))
@@ -288,8 +287,6 @@ static bool incoming_items(struct incoming *in, struct slice body)
     const struct node *node = in->front->node;
     unsigned counts[NODE_SHARDS_MAX] = {0};
     struct slice at = body;
-    /* Builds without quorum keyspaces reject levels. Upgrade tests make this build imitate them. */
-    bool levels = wire_versions.features >> WIRE_FEATURE_QUORUM & 1;
     for (unsigned i = 0; i < in->count; i++) {
         if (at.len < ASK_ITEM_HEAD_BYTES)
             return false;
@@ -297,7 +294,7 @@ static bool incoming_items(struct incoming *in, struct slice body)
         uint32_t len = bytes_get_u32(at.data + 3);
         if (at.len - ASK_ITEM_HEAD_BYTES < len ||
             (at.data[2] >> 1 & (ASK_AFTER - 1)) > SERVE_COORDINATES ||
-            at.data[2] >> 4 >= (levels ? CLUSTER_LEVEL_COUNT : 1))
+            at.data[2] >> 4 >= CLUSTER_LEVEL_COUNT)
             return false;
         counts[node_shard_index(node, partition)]++;
         at = slice_make(at.data + ASK_ITEM_HEAD_BYTES + len, at.len - ASK_ITEM_HEAD_BYTES - len);
@@ -499,7 +496,7 @@ void rpc_serve(struct front *f, uint64_t from, const struct raft_message *ask)
         incoming_free(in);
         return;
     }
-    in->deadline = rpc_deadline_take(r, from, ask);
+    in->deadline = rpc_deadline_take(r, ask);
     in->link_due_us = reach_due_us(f);
     if (m->until & ASK_UNTIL_QUEUES) {
         in->told_us = front_now_us(f) - ASK_WORD_US / 2;

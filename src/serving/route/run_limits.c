@@ -93,8 +93,8 @@ static bool exec_exceeds(struct run_clock *clock, bool refused, size_t reply_byt
     if (clock == NULL)
         return false;
     const struct call c = {.node = clock->front->node, .shard = clock->front->shard};
-    uint64_t us_max = call_time_ns_max(&c, true) / 1000;
-    uint64_t before_us = c.shard->runs_long ? clock->before_ns / 1000 : 0;
+    uint64_t us_max = call_time_ns_max(&c) / 1000;
+    uint64_t before_us = clock->before_ns / 1000;
     if (refused && before_us >= us_max)
         return false; /* a command that has used up the limit by itself keeps its own error */
     return (run_clock_past(clock, before_us < us_max ? us_max - before_us : 0) ||

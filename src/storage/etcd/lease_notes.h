@@ -18,7 +18,6 @@ struct lease_note {
 struct lease_notes {
     struct buffer sorted; /* struct lease_note, by id as in the tree */
     int64_t next_id;      /* where the search for leases without a note continues */
-    bool pads;            /* all members keep notes, so deadlines may be padded */
 };
 
 static inline size_t lease_notes_count(const struct lease_notes *notes)

@@ -164,7 +164,7 @@ static int64_t real_end_ms(const struct lease *l, int64_t noted_ms)
 static void lease_renew(struct etcd *e, struct lease *l, struct buffer *out)
 {
     int64_t end_ms = renewed_end_ms(e, l), pad_ms = l->ttl_s * 1000 * LEASE_PAD_TTLS;
-    bool pads = e->notes != NULL && e->notes->pads && !etcd_failed(e) &&
+    bool pads = e->notes != NULL && !etcd_failed(e) &&
                 (l->padded || lease_notes_count(e->notes) < LEASE_NOTES_MAX);
     if (pads)
         lease_notes_put(e->notes, (struct lease_note){l->id, l->ttl_s, end_ms});
@@ -286,12 +286,12 @@ static void note_padded(struct etcd *e)
         e->notes->next_id = walk.count > 0 ? l.id : 0;
 }
 
-/* Trims the deadlines of leases that are due, or of all once an older build is a member. Their
- * notes stay until the next step, as this one may be a dry run. Returns true if more are left. */
+/* Trims the deadlines of leases that are due. Their notes stay until the next step, as
+ * this one may be a dry run. Returns true if more are left. */
 static bool trim_padded(struct etcd *e)
 {
     size_t kept = 0, trimmed = 0;
-    int64_t due_ms = e->notes->pads ? clock_now(e) : INT64_MAX;
+    int64_t due_ms = clock_now(e);
     bool more = false;
     for (size_t i = 0; i < lease_notes_count(e->notes); i++) {
         const struct lease_note note = *lease_notes_at(e->notes, i);

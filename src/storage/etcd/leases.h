@@ -5,7 +5,7 @@
  * the note; like a read, it is answered once the leadership is confirmed. When a note is due,
  * upkeep trims the deadline, and the lease expires. A new leader has no notes, so it counts each
  * padded lease as just renewed, but never beyond its stored deadline.
- * Older builds, and runs without notes, expire by the stored deadline and write unpadded ones.
+ * Runs without notes expire by the stored deadline and write unpadded ones.
  *
  * Deadlines use a separate lease clock. Upkeep and each write of a deadline advance that clock by
  * the elapsed wall time, capped at LEASE_STEP_MS_MAX. Each deadline includes that much slack, so

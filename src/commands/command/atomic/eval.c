@@ -125,14 +125,9 @@ static int refuse(struct eval *e, struct overlay_rows *rows, enum refusal_kind k
 
 static int refuse_time(const struct call *c, struct eval *e, struct overlay_rows *rows)
 {
-    uint64_t ns = call_time_ns_max(c, c->script == NULL);
     buffer_clear(&e->reply);
-    buffer_append_str(&e->reply, "-ERR The script was stopped, as it ran for longer than ");
-    if (ns < call_time_ns_max(c, false))
-        buffer_printf(&e->reply, "%u ms, which is the most in a cluster", (unsigned)(ns / 1000000));
-    else
-        buffer_append_str(&e->reply, "script-time-max");
-    buffer_append_str(&e->reply, ". It has changed nothing.\r\n");
+    buffer_append_str(&e->reply, "-ERR The script was stopped, as it ran for longer than "
+                                 "script-time-max. It has changed nothing.\r\n");
     if (!rows->missed)
         metrics_add(&c->node->metrics[c->shard->id].script_timeouts, 1);
     return refused(e, rows, REFUSAL_SCRIPT_TIME);
@@ -218,10 +213,9 @@ static int run_script(struct call *c, struct eval *e, unsigned kind, struct over
     char sha1[SCRIPT_SHA1_BYTES];
     struct script_run run = {
         .sha1 = sha1, .resp = c->reply->version, .seed = rows->seed, .context = &context};
-    uint64_t time_ns_max = call_time_ns_max(c, c->script == NULL), away_ns = 0;
-    uint64_t *spent_ns = c->script != NULL ? &c->script->ns : &away_ns;
-    if (c->script == NULL && (c->shard->runs_long || rows->place.scouts))
-        spent_ns = &rows->place.spent_ns; /* the commands of an EXEC share one limit */
+    uint64_t time_ns_max = call_time_ns_max(c);
+    /* The commands of an EXEC share one limit. */
+    uint64_t *spent_ns = c->script != NULL ? &c->script->ns : &rows->place.spent_ns;
     buffer_clear(&e->reply);
     monitor_calls_clear(&e->monitored);
     if (!(kind & EVAL_FUNCTION ? functions_prepare(c, &context, &run)

@@ -24,7 +24,7 @@ static void count(struct front *f, uint64_t took_ns, bool read)
     /* A run that timed out is usually sent again. The full rest lets an operator in. */
     const struct call c = {.node = f->node, .shard = f->shard};
     uint64_t rest_us = (turn_us - TURN_US) / REST_PART;
-    if (rest_us > REST_US_MAX && took_ns < call_time_ns_max(&c, true))
+    if (rest_us > REST_US_MAX && took_ns < call_time_ns_max(&c))
         rest_us = REST_US_MAX;
     uint64_t next_us = front_now_us(f) + 1;
     e->reads_us = next_us + (read ? rest_us + HOLD_POLL_US : 0); /* lanes go first */

@@ -41,7 +41,7 @@ static void on_registered(void *context, struct slice name, struct slice descrip
 static int compile(struct loading *l, struct script_run *run)
 {
     const struct call *c = l->call;
-    uint64_t ns_max = call_time_ns_max(c, call_clustered(c)), begin_ns = eval_host.now_ns(&l->run);
+    uint64_t ns_max = call_time_ns_max(c), begin_ns = eval_host.now_ns(&l->run);
     unsigned flags;
     if (c->script->ns >= ns_max)
         return ST_TIMEOUT;

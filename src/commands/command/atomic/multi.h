@@ -27,7 +27,6 @@ bool multi_spaces(const struct session *s);   /* a queued command changes the ke
 bool multi_has_scripts(const struct session *s);
 /* Whether the open MULTI can run, and has only commands on keys of its database, and no script. */
 bool multi_is_plain(const struct session *s);
-uint64_t multi_features(const struct session *s); /* command_features() of the queue */
 bool multi_refusable(const struct session *s, uint64_t value_bytes_max); /* refusal_possible() */
 /* NULL: there is no such queued command, or no MULTI. */
 const struct command *multi_queued(const struct session *s, int i, const struct slice **ret_argv);

@@ -41,16 +41,6 @@ uint64_t multi_dbs(const struct session *s, const struct machine_spaces *spaces)
     return dbs;
 }
 
-uint64_t multi_features(const struct session *s)
-{
-    uint64_t features = 0;
-    for (int i = 0, count = multi_count(s); i < count; i++) {
-        const struct queued *q = &s->multi->queue[i];
-        features |= command_features(q->command, q->argv, q->argc);
-    }
-    return features;
-}
-
 /* Inside EXEC, ACL LOAD, ACL SAVE and WAITAOF answer at once, and need no other shard. So does a
  * FUNCTION FLUSH with nothing to delete. */
 static bool is_impossible(const struct front *f, const struct command *cmd)

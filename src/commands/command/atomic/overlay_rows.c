@@ -11,7 +11,6 @@
 #include "command/session_state.h"
 #include "ring/slot.h"
 #include "store/cold_keys.h"
-#include "wire/version.h"
 
 static struct overlay_rows *rows_of(struct call *c)
 {
@@ -98,12 +97,10 @@ static void place_delete(struct call *c, const struct key *key)
     overlay_put(rows_of(c)->overlay, key, &(struct record){.flags = RECORD_TOMBSTONE});
 }
 
-uint64_t overlay_rows_features(const struct key *key, const struct record *record)
+/* Of a head, or of a row among the tree nodes. */
+static bool has_field_ttls(const struct key *key, const struct record *record)
 {
-    bool is_head = record_typed(record);
-    if (is_head ? head_due_ms(record->value) != 0 : field_due_ms(key->bytes) != 0)
-        return UINT64_C(1) << WIRE_FEATURE_FIELD_TTL;
-    return is_head && head_is_etcd(record->value) ? UINT64_C(1) << WIRE_FEATURE_ETCD : 0;
+    return (record_typed(record) ? head_due_ms(record->value) : field_due_ms(key->bytes)) != 0;
 }
 
 static void place_put(struct call *c, const struct key *key, const struct record *record)
@@ -112,7 +109,7 @@ static void place_put(struct call *c, const struct key *key, const struct record
     if (record_typed(record) ||
         (c->key_count > 0 && key->keyspace == c->keys[0].key.keyspace + ROW_KEYSPACE_NODES)) {
         rows->typed = true;
-        rows->features |= overlay_rows_features(key, record);
+        rows->field_ttls |= has_field_ttls(key, record);
     }
     if (!record_live(record, c->now_ms)) {
         place_delete(c, key);
@@ -349,7 +346,7 @@ void overlay_rows_settle(struct overlay_rows *rows)
      * nodes. */
     if (unlikely(rows->typed))
         shard_upgrade_directory(c->shard);
-    if (unlikely(rows->features >> WIRE_FEATURE_FIELD_TTL & 1))
+    if (unlikely(rows->field_ttls))
         shard_upgrade_for_field_ttls(c->shard);
     shard_atomic_begin(c->shard);
     for (size_t at = 0; overlay_next(rows->overlay, &at, &key, &record);) {

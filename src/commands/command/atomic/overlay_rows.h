@@ -62,8 +62,8 @@ struct overlay_rows {
     bool repeats;           /* an earlier run of the EXEC has counted and logged this command */
     bool needs_memory;      /* for reserve_refusal() */
     bool typed;             /* a head or node of a collection was put, even if that was undone */
+    bool field_ttls;        /* one of those has TTLs of fields */
     bool found;             /* this run missed something that no earlier run had requested */
-    uint64_t features;      /* overlay_rows_features() of all that made it `typed` */
     const uint32_t *ids;    /* keyspaces by database, in a transaction that changes them; or NULL */
     const uint16_t *homes;  /* homes by database, if `ids` is set */
     struct refusal refusal; /* the first refusal, which stops and undoes the request */
@@ -73,10 +73,6 @@ struct overlay_rows {
 };
 
 extern const struct call_place_ops overlay_place_ops;
-
-/* The features besides WIRE_FEATURE_TYPES that a head or a row among the tree nodes needs, a bit
- * each. */
-uint64_t overlay_rows_features(const struct key *key, const struct record *record);
 
 /* Records the first refusal. After a miss, commands run on guessed rows, so only REFUSAL_TIME
  * counts. */

@@ -63,8 +63,8 @@ struct history_upkeep {
     uint64_t pass_us;     /* when the next pass begins */
     bool idle;            /* the last pass ended after idle_from_us */
     uint64_t idle_from_us;
-    uint64_t idle_epoch;  /* of the last state that follow_view() checked */
-    uint64_t on;          /* bitmask of the databases with a history */
+    uint64_t idle_epoch; /* of the last state that follow_view() checked */
+    uint64_t on;         /* bitmask of the databases with a history */
     uint64_t bytes[NODE_SPACES], counting[NODE_SPACES];
 };
 

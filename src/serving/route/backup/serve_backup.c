@@ -300,9 +300,8 @@ bool serve_backup(struct serve_item *i)
     if (likely(i->request.command.len < 2 || i->request.command.data[1] != MACHINE_BACKUP))
         return false;
     bool sound = machine_bytes_open(i->request.command, &o) && take_u8(&o.rest.left, &what) &&
-                 take_u64(&o.rest.left, &id) && what >= BACKUP_HOLD && what <= BACKUP_DROP;
-    if (sound && take_u32(&o.rest.left, &incarnation))
-        (void)take_u64(&o.rest.left, &layout); /* older builds send none */
+                 take_u64(&o.rest.left, &id) && take_u32(&o.rest.left, &incarnation) &&
+                 take_u64(&o.rest.left, &layout) && what >= BACKUP_HOLD && what <= BACKUP_DROP;
     if (sound && what == BACKUP_HOLD && is_behind(i, incarnation))
         serve_refuse(i, "TRYAGAIN a replica has not received the last change of keyspaces");
     else if (sound)

@@ -16,8 +16,7 @@
  *
  * A request, after the head of machine/machine.h: u8 step | u64 id | u32 the latest keyspace
  * incarnation that the coordinator knows | u64 the image's layout (route/backup/backup_images.h).
- * Older builds omit the last one or two. An answer: u64 node | for a quorum owner, the writes that
- * it has seen (replica/dots.h). */
+ * An answer: u64 node | for a quorum owner, the writes that it has seen (replica/dots.h). */
 #pragma once
 
 #include <stdbool.h>

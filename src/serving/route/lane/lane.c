@@ -19,7 +19,6 @@
 #include "route/serve/serve_private.h"
 #include "route/serve/serve_quorum.h"
 #include "route/serve/serve_weight.h"
-#include "route/types_switch.h"
 #include "store/overlay.h"
 
 enum lane_state {
@@ -80,15 +79,13 @@ static struct reach_part *part_of(const struct lane *l)
     return &l->front->reach->parts[l->partition];
 }
 
-/* Decodes the request. Returns false if the lane will not run it. A numbered request that does not
- * need the lane stays outside while TYPES is off, so as not to switch that on. */
+/* Decodes the request. Returns false if the lane will not run it. */
 static bool item_open(struct serve_item *i, struct lane_request *ret_request)
 {
-    struct front *f = i->batch->front;
-    if (!lane_request_open(f, i->request.command, ret_request))
+    if (!lane_request_open(i->batch->front, i->request.command, ret_request))
         return false;
     i->lane.script = ret_request->scripts;
-    return i->lane.needed || ret_request->opened.request.number == 0 || types_on(f->reach);
+    return true;
 }
 
 /* The connection's next request for the same partition; NULL: there is none. */
@@ -177,15 +174,6 @@ static void fetch(struct lane *l, struct serve_item *i)
     serve_fetch_keys(i, &l->batch.cold);
 }
 
-static void await_types(struct lane *l, struct serve_item *i, uint64_t features)
-{
-    char error[TYPES_ERROR_BYTES];
-    if (types_switch_on(l->front->reach, features, error) == ST_VERSION)
-        serve_refuse(i, error);
-    else
-        serve_block(i, &nobody); /* the next tick checks again */
-}
-
 /* Parks, redirects or fails an item that could not run. The item must be its connection's first
  * unfinished one. */
 static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
@@ -223,16 +211,6 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
         break;
     case LANE_NO_ROOM:
         serve_failed(i, ST_NOSPACE);
-        break;
-    case LANE_NO_TYPES:
-        await_types(l, i, b->needed);
-        break;
-    case LANE_NO_LARGE:
-        i->lane.large = types_large_propose(l->front->reach);
-        if (i->lane.large)
-            serve_block(i, &nobody); /* the next tick checks again */
-        else
-            leave(l, i, g);
         break;
     case LANE_AS_ENTRY:
     case LANE_LEAVES:
@@ -272,8 +250,6 @@ static enum lane_outcome run_item(struct lane *l, struct serve_item *i,
     struct buffer *results = &i->batch->results;
     if (i->lane.tries >= LANE_TRIES_MAX)
         return LANE_LEAVES;
-    if (i->lane.large && !types_large_on(l->front->reach))
-        return LANE_NO_LARGE; /* without a run, which would be a long one */
     i->request.result_at = results->len;
     l->batch.item = i;
     enum lane_outcome outcome =

@@ -4,7 +4,7 @@
  *   serve ─▶ queue ─▶ batch ─▶ one command in the group's log ─▶ replies
  *              ▲        │
  *              └────────┴─ set aside: for a lock, a row on disk, the log's time, a script's text,
- *                       │             a feature (types_switch.h) or the slot for large entries
+ *                       │             or the slot for large entries
  *                       └▶ lane_txn.h: it needs another partition, keyspace or node
  *
  * The lane runs its queue as one batch (lane_batch.h), proposes its writes on condition that the
@@ -25,7 +25,7 @@
  *   once for each holder.
  * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys. One
  *   that lists keys goes back to its sender instead.
- * - A request on strings that older builds would log is logged as a command if its writes are
+ * - A request on strings that an entry may hold is logged as a command if its writes are
  *   large. If it needs the lane it is a batch by itself, so the replicas can't refuse what the lane
  *   accepted.
  * - No request is run after its deadline (serve.h), or once its reruns have used script-time-max.
@@ -61,7 +61,6 @@ struct lane_item {         /* embedded in a serve_item */
     bool met_lock;     /* it was blocked by serve_item.holder */
     bool went_first;   /* it had priority since the holder was last seen with locks */
     bool sought;       /* a search for its script's text was started */
-    bool large;        /* it waits for WIRE_FEATURE_LARGE */
     bool fetched;      /* lane_strings.c has fetched its keys */
     bool needs_slot;   /* it runs only with the slot for large entries, and first in its batch */
     bool alone;        /* it needs a transaction of its own */

@@ -20,7 +20,6 @@
 #include "route/reach.h"
 #include "route/serve/serve.h"
 #include "route/txn/txn.h"
-#include "route/types_switch.h"
 
 /* A key's largest overhead in the command, beyond its name and value: in MACHINE_ROWS, and as SET.
  */
@@ -351,8 +350,8 @@ static bool stops_heavy(struct run *run, uint64_t written_before, size_t reply_b
     return true;
 }
 
-/* Each command has its own limits. They also apply to the whole EXEC, except where older builds
- * would run it without them. */
+/* Each command has its own limits. They also apply to the whole EXEC, unless an entry could hold
+ * it, where it would run without them. */
 static void run_exec(struct run *run, struct buffer *result)
 {
     const struct lane_request *q = run->request;
@@ -381,7 +380,7 @@ static void run_exec(struct run *run, struct buffer *result)
 
 static bool logs_rows(const struct lane_batch *b)
 {
-    return b->types && !b->patches.as_commands;
+    return !b->patches.as_commands;
 }
 
 /* An upper bound on the size of the batch's log command. */
@@ -392,10 +391,10 @@ static uint64_t command_bytes(const struct lane_batch *b, unsigned rows)
            (uint64_t)rows * (logs_rows(b) ? ROW_BYTES : SET_BYTES);
 }
 
-static bool is_large(const struct lane_batch *b, unsigned conditions)
+static bool is_large(const struct lane_batch *b)
 {
     const struct settings *settings = __atomic_load_n(&b->front->node->settings, __ATOMIC_ACQUIRE);
-    return conditions > (settings->debug_tiny_nodes ? TINY_CONDITIONS_MAX : MACHINE_CONDITIONS_MAX);
+    return b->rows > (settings->debug_tiny_nodes ? TINY_CONDITIONS_MAX : MACHINE_CONDITIONS_MAX);
 }
 
 struct typed_keys {
@@ -454,8 +453,7 @@ static void check_size(struct run *run, uint64_t put_bytes, const struct lane_pa
         fits &= 2 * b->patches.whole_bytes <= weight_bytes_max(b->front->node);
     if (unlikely(b->patches.logged_bytes > before->logged_bytes))
         put_bytes += b->patches.logged_bytes - before->logged_bytes;
-    bool too_many = is_large(b, rows) && !types_large_on(b->front->reach);
-    bool as_entry = (!fits || too_many || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run);
+    bool as_entry = (!fits || put_bytes > LANE_BATCH_BYTES) && may_be_entry(run);
     run->sets_sums =
         as_entry && run->request->floats && run->request->opened.lane && b->reply_bytes == 0;
     if (patches_need_new_batch(b, before, fits) || (as_entry && !run->sets_sums))
@@ -464,8 +462,6 @@ static void check_size(struct run *run, uint64_t put_bytes, const struct lane_pa
         stop(run, LANE_LEAVES);
     else if (reserve_need(&run->rows.weight) > b->allowed)
         stop(run, LANE_NO_ROOM);
-    else if (too_many && !as_entry)
-        stop(run, LANE_NO_LARGE);
 }
 
 /* Records each key's state after this request, since later requests may overwrite it. */
@@ -535,15 +531,6 @@ static void run_request(struct run *run, struct buffer *result)
     const struct lane_patches patches = b->patches;
     b->patches = lane_patches_measure(b, run->remembers);
     check_size(run, overlay_put_bytes(b->writes) - put_bytes, &patches);
-    b->needed = run->rows.features;
-    if (unlikely(b->needed != 0) && !(b->types && types_all_on(b->front->reach, b->needed)))
-        stop(run, LANE_NO_TYPES);
-    else if (run->remembers && !b->types && may_be_entry(run))
-        stop(run, LANE_AS_ENTRY); /* do not switch TYPES on just for a numbered request */
-    else if (run->remembers && !b->types && run->request->floats)
-        stop(run, LANE_LEAVES); /* a transaction needs no TYPES either */
-    else if ((run->rows.typed || run->remembers || b->history) && !b->types)
-        stop(run, LANE_NO_TYPES);
     if (!run->rows.missed)
         return;
     if (!PLANTED(script_undo_forgotten) &&
@@ -617,7 +604,7 @@ enum lane_outcome lane_batch_run(struct lane_batch *b, const struct lane_request
     cold_keys_clear(&b->cold);
     m->reply.version = q->opened.version;
     gate_look(&run);
-    run.rows.patches = b->front->shard->edits && !b->history; /* events have whole values */
+    run.rows.patches = !b->history; /* events have whole values */
     if (!run.rows.missed && q->opened.request.number > 0)
         run_numbered(&run, result);
     else if (!run.rows.missed)
@@ -653,7 +640,6 @@ void lane_batch_begin(struct lane_batch *b, struct front *f, struct group *g,
         .now_ms = group_now_ms(g),
         .begin_us = front_now_us(f),
         .allowed = allowed,
-        .types = types_on(f->reach),
         .writes = b->writes != NULL ? b->writes : overlay_create(),
         .stamps = b->stamps != NULL ? b->stamps : overlay_create(),
         .sessions = b->sessions != NULL ? b->sessions : overlay_create(),
@@ -752,7 +738,7 @@ void lane_batch_command(const struct lane_batch *b, struct buffer *out)
         .dbs = UINT64_C(1) << b->db,
         .spaces = &spaces,
         .conditions = PLANTED(script_rows_changed) ? 0 : b->rows,
-        .large = is_large(b, b->rows) && types_large_on(b->front->reach),
+        .large = is_large(b),
     };
     struct record record;
     struct key key;

@@ -4,10 +4,9 @@
  * Each request has a savepoint. One that cannot finish leaves nothing in the batch. All requests
  * belong to one incarnation of one keyspace, and run in one turn.
  *
- * The command is MACHINE_ROWS (machine/machine_writes.h), or, until WIRE_FEATURE_TYPES is on, a
- * MACHINE_EXEC of SET and DEL; lane_patches.h and lane_floats.h also use that form. Its conditions
- * are the stamps of all keys that the requests named. So replicas check these stamps and the keys'
- * locks, and run no script or collection handler.
+ * The command is MACHINE_ROWS (machine/machine_writes.h), or a MACHINE_EXEC for lane_patches.h and
+ * lane_floats.h. Its conditions are the stamps of all keys that the requests named. So replicas
+ * check these stamps and the keys' locks, and run no script or collection handler.
  *
  * A numbered request is checked as if the batch's earlier requests were applied. */
 #pragma once
@@ -30,8 +29,6 @@ enum lane_outcome {
     LANE_STALE,    /* the incarnation is closed */
     LANE_LISTS,    /* a script lists keys, and has to wait for that (lane_keys.h) */
     LANE_NO_ROOM,  /* the request adds data, and the disk is full */
-    LANE_NO_TYPES, /* the request needs WIRE_FEATURE_TYPES and `needed`, and one is off */
-    LANE_NO_LARGE, /* the request needs WIRE_FEATURE_LARGE, which is off */
     LANE_REFUSED,  /* internal: the request is undone, and `refusal` is its result */
     LANE_AS_ENTRY, /* in an empty batch: the writes are large, and replicas can run the commands
                     * themselves. In another: the request must begin a new batch */
@@ -43,8 +40,6 @@ struct lane_batch {
     struct group *group; /* valid only in the turn of lane_batch_begin() */
     uint64_t now_ms, begin_us;
     enum reserve_need allowed; /* the kind of writes that free disk space permits */
-    bool types;                /* this feature is on */
-    uint64_t needed;           /* the further features that the last request needs */
     bool drained;              /* set by the lane: no other write of the keyspace is in flight */
     struct serve_item *item;   /* set by the lane: of the request that runs */
     unsigned db;

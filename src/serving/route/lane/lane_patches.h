@@ -2,10 +2,7 @@
  *
  * - A batch that writes only strings is a MACHINE_EXEC, with a SETRANGE for each changed run.
  * - Collections and numbered requests need MACHINE_ROWS, which has one splice for a key. That spans
- *   all from the first changed byte to the last.
- *
- * Older builds apply both, but copy the string for each run. So a lane makes patches only while all
- * members know WIRE_FEATURE_EDITS. */
+ *   all from the first changed byte to the last. */
 #pragma once
 
 #include "base/buffer.h"

@@ -72,10 +72,6 @@ bool lane_request_open(struct front *f, struct slice bytes, struct lane_request 
     struct machine_opened *o = &q->opened;
     if (!machine_bytes_open(bytes, o) || __builtin_popcountll(o->dbs) != 1)
         return false;
-    if (o->op == MACHINE_SCRIPT) {
-        o->op = MACHINE_RUN;
-        o->lane = true;
-    }
     bool one = o->op == MACHINE_RUN && o->conditions == 0 && o->commands == 1;
     bool exec = o->op == MACHINE_EXEC && o->lane && (o->conditions > 0 || o->commands > 0);
     if ((!one && !exec) || o->conditions > MACHINE_CONDITIONS_MAX)

@@ -2,8 +2,6 @@
  *
  *   RUN or EXEC with MACHINE_LANE   never logged as it is; only this form may have scripts
  *   RUN without MACHINE_LANE        a plain command sent together with such a request
- *   MACHINE_SCRIPT                  like RUN, for builds without WIRE_FEATURE_LANE. EVAL or
- *                                   EVAL_RO with keys, in a numbered database, alone in its message
  *
  * The head names the caller if its scripts' calls need ACL checks:
  *
@@ -36,12 +34,12 @@ struct lane_request {
 
 static inline bool lane_request_needed(struct slice bytes)
 {
-    return bytes.len >= 4 && ((bytes.data[3] & MACHINE_LANE) || bytes.data[1] == MACHINE_SCRIPT);
+    return bytes.len >= 4 && (bytes.data[3] & MACHINE_LANE);
 }
 
 /* Whether the command is one that an entry may hold, but computes in `long double`. That type
  * differs between processors, so the leader computes it and logs the result. Replicas still apply
- * the entries of older builds. */
+ * the entries that early releases logged. */
 static inline bool lane_request_floats(const struct command *cmd)
 {
     return cmd->does == DO_incrbyfloat;

@@ -518,8 +518,8 @@ bool reshard_delays(const struct reach *r, const struct route_request *request)
         !reshard_noted_delays(&x->attempt.noted) || !machine_bytes_open(request->command, &o))
         return false;
     /* Transactions that have their locks go on. */
-    return o.spaces.keyspace[k->place] == k->id && (o.op == MACHINE_RUN || o.op == MACHINE_EXEC ||
-                                                    o.op == MACHINE_SCRIPT || o.op == MACHINE_LOCK);
+    return o.spaces.keyspace[k->place] == k->id &&
+           (o.op == MACHINE_RUN || o.op == MACHINE_EXEC || o.op == MACHINE_LOCK);
 }
 
 void reshard_free(struct reach *r)

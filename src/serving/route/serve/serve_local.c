@@ -25,9 +25,8 @@ static bool item_awaits_pages(struct serve_item *i, struct group *g)
 {
     const struct cluster_view *view = i->batch->front->reach->view;
     struct machine_opened o;
-    if (likely(!i->batch->front->reach->had_homes) ||
-        !machine_bytes_open(i->request.command, &o) || o.dbs == 0 || o.op == MACHINE_FILLED ||
-        PLANTED(reroute_read_precedes_pages))
+    if (likely(!i->batch->front->reach->had_homes) || !machine_bytes_open(i->request.command, &o) ||
+        o.dbs == 0 || o.op == MACHINE_FILLED || PLANTED(reroute_read_precedes_pages))
         return false;
     unsigned db = (unsigned)__builtin_ctzll(o.dbs);
     const struct cluster_keyspace *k = cluster_view_db(view, db);

@@ -5,11 +5,9 @@
  * It does not wait while it holds results back, so batches never wait for each other. Nor does a
  * transaction that has locks wait for other batches. */
 #include "route/serve/serve_private.h"
-#include "wire/version.h"
 
-#define LINK_PART       8 /* of the budget */
-#define LINK_BYTES_MAX  (UINT64_C(64) << 20)
-#define OLD_SHARE_BYTES (16u << 20)
+#define LINK_PART      8 /* of the budget */
+#define LINK_BYTES_MAX (UINT64_C(64) << 20)
 
 static const struct machine_txn nobody;
 
@@ -23,16 +21,11 @@ static bool holds_results(const struct serve_batch *b)
     return b->counted_bytes != 0;
 }
 
-/* Builds without WIRE_FEATURE_REPAIR can't pause. Each SERVE_BUSY costs them a retry's delay, all
- * within one timeout. Others pause only above their own small_bytes, which may exceed this node's.
- */
+/* Another node pauses only above its own small_bytes, which may exceed this node's. */
 static uint64_t share_of(const struct serve_batch *b)
 {
-    bool pauses = b->asker == 0 || (b->front->reach->features >> WIRE_FEATURE_REPAIR & 1);
     uint64_t share = budget_share(budget_of(b));
-    if (b->asker != 0 && share < BUDGET_SMALL_BYTES)
-        share = BUDGET_SMALL_BYTES;
-    return pauses ? share : OLD_SHARE_BYTES;
+    return b->asker != 0 && share < BUDGET_SMALL_BYTES ? BUDGET_SMALL_BYTES : share;
 }
 
 bool serve_has_share(const struct serve_batch *b)

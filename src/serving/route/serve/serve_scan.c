@@ -236,7 +236,7 @@ static void on_scanned(struct engine_scan *scan, int st)
     }
     if (st == 0 && x->counts)
         x->counted += scan->row_count;
-    /* An odd limit is strict (command/scan/scatter.h). Older builds let the first row in. */
+    /* An odd limit is strict (command/scan/scatter.h). */
     x->st = st == 0 && (scan->limit_bytes & 1) && scatter_exceeds(scan) ? ST_LIMIT : st;
     if (!scan_waits(x))
         scan_end(i, x->st);
@@ -290,8 +290,8 @@ bool serve_scan(struct serve_item *i, struct group *g)
     return true;
 }
 
-/* A request without an end may have its limit of dead rows in that field, which older builds then
- * ignore. The reply marks a dead row by its type, which only replies without values have. */
+/* A request without an end may have its limit of dead rows in that field. The reply marks a dead
+ * row by its type, which only replies without values have. */
 static uint32_t dead_max_of(const struct machine_scan *ask)
 {
     return !ask->has_end && ask->keys_only && ask->end.len == 4 ? bytes_get_u32(ask->end.data) : 0;

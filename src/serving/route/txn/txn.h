@@ -11,10 +11,9 @@
  * through them in ascending order, waiting at each: so nothing deadlocks.
  *
  * When a command asks for a key that is not locked, the transaction keeps its locks, tries to add
- * that one without waiting, and runs its commands again. Until WIRE_FEATURE_TYPES is on a partition
- * takes only one LOCK of a transaction, so for a key of a locked partition it begins anew. The
- * nodes of collections are read in the same way, under the lock of their key: a round trip and a
- * run for each level of a tree, with read-ahead (types/tree_ahead.h).
+ * that one without waiting, and runs its commands again. The nodes of collections are read in the
+ * same way, under the lock of their key: a round trip and a run for each level of a tree, with
+ * read-ahead (types/tree_ahead.h).
  *
  * A script also runs again for the names of KEYS and SCAN, which are collected without locks
  * (txn_lists.c), and for other nodes' answers to PUBSUB (route/nodes/census_memo.h). No lock guards

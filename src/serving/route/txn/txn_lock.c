@@ -10,7 +10,6 @@
 #include "command/front_state.h"
 #include "route/nodes/census_memo.h"
 #include "route/reach.h"
-#include "route/types_switch.h"
 
 /* Runs that miss rows; then the requests that still do are left out. */
 #define SHARED_MISSES_MAX 16
@@ -26,7 +25,7 @@ static void more_rows(struct txn *t)
     metrics_add(&s->node->metrics[s->id].transaction_reruns, 1);
     if (++t->misses >= SHARED_MISSES_MAX && o->shared != NULL)
         o->requests = o->complete > 0 ? o->complete : 1;
-    bool locked_before = txn_parts_extend(t);
+    txn_parts_extend(t);
     t->in_order = false; /* the new keys are out of order, so waiting could deadlock */
     bool exhausted = reruns_exhausted(&o->reruns, t->front);
     if (t->yields != 0 && (exhausted || txn_fetches_too_long(t)) && txn_try_yield(t))
@@ -38,32 +37,9 @@ static void more_rows(struct txn *t)
                    "TRYAGAIN the transaction's keys could not all be locked and read in time: "
                    "nothing was carried out; declare a script's keys, give them one {hash tag}, or "
                    "use a keyspace with PARTITIONS 1");
-    } else if (locked_before && !types_on(t->front->reach)) {
-        t->then = txn_start;
-        t->ready = true;
-        txn_release(t);
     } else if (!txn_lists_collect(t)) {
         gather(t);
     }
-}
-
-/* After a complete run. false: it has ended, or tries again when the feature may be on. */
-bool txn_may_write(struct txn *t)
-{
-    char error[TYPES_ERROR_BYTES];
-    int st = t->overlay.typed && !PLANTED(txn_types_unasked)
-                 ? types_switch_on(t->front->reach, t->overlay.features, error)
-                 : 0;
-    if (st == ST_VERSION) {
-        txn_refuse(t, error);
-    } else if (st != 0 && txn_is_overdue(t)) {
-        txn_refuse(t, "TRYAGAIN the cluster log has not switched collections on yet: nothing was "
-                      "carried out");
-    } else if (st != 0) {
-        txn_again(t);
-        txn_release(t);
-    }
-    return st == 0;
 }
 
 /* Scripts have taken their time of this turn: it goes on in a later one. */
@@ -106,8 +82,6 @@ static void locked_all(struct txn *t)
             return;
         }
         CHECK(!txn_parts_extend(t)); /* by the nodes that it writes */
-        if (!txn_may_write(t))
-            return;
     }
     bool numbered = t->overlay.opened.request.number > 0;
     if (!txn_overlay_writes(&t->overlay) && !numbered)

@@ -179,8 +179,6 @@ void txn_overlay_forget(struct txn_overlay *o)
     }
     o->node_bytes = o->key_bytes = o->reruns.ahead_bytes = 0;
     o->scouted = false;
-    o->typed = false;
-    o->features = 0;
     overlay_clear(o->writes);
 }
 
@@ -663,9 +661,6 @@ static void writes_note(struct txn_overlay *o)
     for (size_t at = 0; overlay_next(o->writes, &at, &key, &record);) {
         if (row_find(o, &key) == NULL)
             node_add(o, &key);
-        o->typed |= record_typed(&record) || row_find(o, &key)->node;
-        if (record_typed(&record) || row_find(o, &key)->node)
-            o->features |= overlay_rows_features(&key, &record);
     }
 }
 
@@ -680,8 +675,6 @@ static void run_begin(struct txn_overlay *o, uint64_t now_ms, struct run *ret_ru
     struct machine_condition condition;
     if (!PLANTED(txn_writes_not_rewound))
         overlay_clear(o->writes);
-    o->typed = false;
-    o->features = 0;
     o->refusal[0] = '\0';
     notices_clear(&o->notices);
     o->notices.classes = m->shard->notices != NULL ? m->shard->notices->classes : 0;
@@ -800,7 +793,7 @@ static bool scout_request(struct run *run, const struct txn_request *q, struct r
 {
     struct txn_overlay *o = run->overlay;
     const struct call c = {.node = o->front->node, .shard = o->front->shard};
-    uint64_t ns_max = call_time_ns_max(&c, true);
+    uint64_t ns_max = call_time_ns_max(&c);
     CHECK(q->caller == NULL || q->caller->reader == 0); /* a lane tracks no reads */
     run->rows.ahead =
         (struct tree_ahead){.bytes = &o->reruns.ahead_bytes, .bytes_max = TXN_SHARED_BYTES};

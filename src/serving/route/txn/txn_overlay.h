@@ -54,7 +54,7 @@ struct txn_overlay {
     uint64_t node_bytes; /* of the nodes that are known */
     uint64_t key_bytes;  /* of the values of the keys that are known */
     bool asks;           /* a command may ask for more rows, and may run for long */
-    bool limited;        /* an EXEC is: it has a command that older builds lack */
+    bool limited;        /* an EXEC is: it has a command that no entry may hold */
     bool frees;          /* see machine_frees() */
     bool fans_out;       /* it is one MGET, EXISTS, TOUCH or DEL */
     bool reads;          /* ... and not DEL */
@@ -78,8 +78,6 @@ struct txn_overlay {
     struct overlay *writes;
     struct notices notices;           /* to be sent when the transaction has committed */
     unsigned complete;                /* requests before the first one that missed a row */
-    bool typed;                       /* it writes a head or a node */
-    uint64_t features;                /* overlay_rows_features() of what it writes */
     char refusal[REFUSAL_EXEC_BYTES]; /* empty, or why it was stopped: an error's text */
 };
 

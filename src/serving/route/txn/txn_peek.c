@@ -15,7 +15,6 @@
 #include "base/hlc.h"
 #include "base/planted.h"
 #include "route/reach.h"
-#include "wire/version.h"
 
 #define TRIES_MAX 2
 
@@ -112,8 +111,7 @@ bool txn_is_read(const struct txn *t)
 
 bool txn_peek(struct txn *t)
 {
-    if (!txn_is_read(t) || t->peeks == TRIES_MAX ||
-        !(t->front->reach->features >> WIRE_FEATURE_RESHARD & 1))
+    if (!txn_is_read(t) || t->peeks == TRIES_MAX)
         return false;
     t->time = 0;
     txn_overlay_forget(&t->overlay);

@@ -118,7 +118,6 @@ void txn_start(struct txn *t); /* the first step of each attempt */
 
 /* --- txn_lock.c --- */
 
-bool txn_may_write(struct txn *t);
 bool txn_puts_off(struct txn *t, void (*then)(struct txn *t));
 void txn_lock_first(struct txn *t);
 

@@ -164,8 +164,6 @@ void txn_start(struct txn *t)
     txn_overlay_forget(&t->overlay);
     buffer_clear(&t->result);
     t->blind = t->broken || runs_blind(t, gs);
-    if (t->blind && !txn_may_write(t))
-        return;
     if (t->blind && txn_overlay_count(&t->overlay) == 0) { /* a script that asks for nothing */
         txn_settle_done(t);
         return;

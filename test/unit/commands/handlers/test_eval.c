@@ -377,7 +377,6 @@ static void test_pause(void **state)
 
     /* A run within its limit causes a short rest, which holds back no reads. */
     fake_expect(client, "CONFIG SET script-time-max 5000\r\n", "+OK\r\n");
-    f->shard->runs_long = true;
     eval_count_ns(f, 4000000000);
     assert_in_range(eval_wake_us(f, 0) - front_now_us(f), 99000, 101000);
     assert_true(eval_wake_us(f, 1) < eval_wake_us(f, 0));
@@ -402,7 +401,6 @@ static void test_short_commands_share_the_limit(void **state)
     struct run_clock clock = run_clock_make(f, false);
     char error[REFUSAL_EXEC_BYTES];
     uint64_t spent_ns = 3000000000;
-    f->shard->runs_long = true;
     node->look_us = 0;
     do {
         fake_sleep(client, 1000);
