@@ -9,6 +9,7 @@
 #include "cluster/driver/cluster.h"
 #include "cluster/state/cluster_command.h"
 #include "cluster/state/cluster_setting.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "command/access/permit.h"
 #include "command/access/users_store.h"
@@ -345,7 +346,7 @@ static void users_bring(struct front *f)
     r->users_first |= members == 1 && cluster_state_member(s, r->view->self) != NULL;
     if ((!r->users_first && f->node->hooks.users_read == NULL) ||
         r->view->trust != CLUSTER_CONFIRMED ||
-        !(cluster_state_features(s) >> WIRE_FEATURE_USERS & 1))
+        !cluster_has_floor(s))
         return;
     BUFFER_AUTO struct buffer users = {0}, bytes = {0};
     users_encode(f->users, &users);
@@ -388,7 +389,7 @@ static void events_bring(struct front *f)
     const struct settings *own = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
     if (likely(own->notify_keyspace_events == 0) || f->cluster_events >= 0 || r->events_brought ||
         f->shard->id != 0 || r->view->removed || cluster_state_map(r->view->state) == NULL ||
-        pubsub_nodes_older(f) != NULL || r->view->trust != CLUSTER_CONFIRMED)
+        !cluster_has_floor(r->view->state) || r->view->trust != CLUSTER_CONFIRMED)
         return;
     char letters[EVENT_CLASSES_TEXT_BYTES];
     BUFFER_AUTO struct buffer bytes = {0};
