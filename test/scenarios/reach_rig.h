@@ -103,6 +103,13 @@ static void rig_obey(struct rig *r, const struct cluster_command *c)
         fail_msg("cluster command refused: %s", result.why);
 }
 
+static void rig_raise_floor(struct rig *r)
+{
+    for (uint64_t left = WIRE_FLOOR; left != 0; left &= left - 1)
+        rig_obey(r, &(struct cluster_command){.code = CLUSTER_FEATURE,
+                                              .feature = {(uint8_t)__builtin_ctzll(left)}});
+}
+
 static void rig_found(struct rig *r)
 {
     struct cluster_command c = {.code = CLUSTER_FOUND,
@@ -130,6 +137,7 @@ static void rig_found(struct rig *r)
                                              .features = wire_versions.features}};
         rig_obey(r, &c);
     }
+    rig_raise_floor(r);
     static const struct cluster_limits limits = {.moves_per_node = 2, .moves = 8};
     for (;;) {
         BUFFER_AUTO struct buffer bytes = {0};
@@ -151,12 +159,7 @@ static void rig_found(struct rig *r)
 /* Database 2, with its layer's partitions on the first nodes. */
 static void rig_quorum(struct rig *r)
 {
-    struct cluster_command c = {.code = CLUSTER_FEATURE,
-                                .feature = {.feature = WIRE_FEATURE_LAYERS}};
-    rig_obey(r, &c);
-    c.feature.feature = WIRE_FEATURE_QUORUM;
-    rig_obey(r, &c);
-    c = (struct cluster_command){.code = CLUSTER_KEYSPACE_CREATE,
+    const struct cluster_command c = {.code = CLUSTER_KEYSPACE_CREATE,
                                  .keyspace_create = {.name = slice_str("2"),
                                                      .mode = RING_QUORUM,
                                                      .replicas = (uint8_t)r->quorum}};

@@ -80,8 +80,6 @@ static bool gets(struct client *c, const char *reply, unsigned ms)
 static const char *tell(story *run)
 {
     rig_start(&rig, 1, 3, 3);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
     rig_views(&rig);
     rig_leaders(&rig);
     leader = leader_of(&rig, partition_of("a"));

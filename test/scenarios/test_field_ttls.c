@@ -14,13 +14,8 @@
 
 static struct client *start(void)
 {
-    static const uint8_t features[] = {WIRE_FEATURE_TYPES, WIRE_FEATURE_FIELD_TTL};
     rig_start(&rig, 1, OUTSIDER, 3);
     rig_leaders(&rig);
-    for (size_t i = 0; i < ARRAY_SIZE(features); i++)
-        rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                                 .feature = {.feature = features[i]}});
-    rig_views(&rig);
     return client_connect(&rig, OUTSIDER);
 }
 

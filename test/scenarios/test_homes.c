@@ -177,9 +177,6 @@ static void test_push_needs_its_write(void **state)
     struct client *other = start_home(&home);
     unsigned leader = leader_of(&rig, home);
     struct client *c = client_connect(&rig, leader);
-    const struct cluster_command types = {.code = CLUSTER_FEATURE,
-                                          .feature = {.feature = WIRE_FEATURE_TYPES}};
-    rig_obey(&rig, &types);
     hear();
     for (unsigned i = 1; i <= rig.count; i++)
         if (i != leader) {

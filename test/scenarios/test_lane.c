@@ -325,8 +325,6 @@ static void users_begin(void)
     users_encode(users, &bytes);
     users_unref(users);
     users_unref(none);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_USERS}});
     rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_USERS_BEGIN,
                                              .users_begin = {.users = buffer_slice(&bytes)}});
 }

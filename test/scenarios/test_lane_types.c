@@ -12,20 +12,6 @@
 #define FILL(key, n) \
     EVAL("for i = 1, " #n " do redis.call('RPUSH', KEYS[1], 1000000 + i) end") "1 " key
 
-static void switch_on(void)
-{
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
-}
-
-static struct client *start_typed(uint64_t seed)
-{
-    struct client *c = start(seed);
-    switch_on();
-    rig_views(&rig);
-    return c;
-}
-
 static unsigned leader(void)
 {
     return leader_of(&rig, partition_of("a"));
@@ -74,7 +60,7 @@ static void occupy_lane(struct client *c)
 static void test_pipeline_over_partitions(void **state)
 {
     BUFFER_AUTO struct buffer lines = {0}, replies = {0};
-    struct client *c = start_typed(1);
+    struct client *c = start(1);
     for (unsigned i = 1; i <= 10; i++) {
         buffer_printf(
             &lines, "INCR {a}n\r\nHINCRBY a %u %u\r\nINCR b\r\nHINCRBY c f 1\r\nHLEN a\r\n", i, i);
@@ -91,7 +77,7 @@ static void test_pipeline_over_partitions(void **state)
 static void test_splices(void **state)
 {
     enum { ROUNDS = 40 };
-    struct client *c = start_typed(2);
+    struct client *c = start(2);
     struct group_status before, after;
     client_expect(c, FILL("{a}tree", 3000) "\r\n" FILL("{a}inline", 300), "$-1\r\n$-1\r\n");
     client_expect(c, "PEXPIRE {a}inline 9000000", ":1\r\n");
@@ -164,7 +150,7 @@ static enum machine_outcome apply_exec(const char *name, const char *key, const 
 
 static void test_entries_run_no_collection(void **state)
 {
-    struct client *c = start_typed(3);
+    struct client *c = start(3);
     client_expect(c, "LPUSH {a}list x\r\nSET {a}string x", ":1\r\n+OK\r\n");
     assert_int_equal(apply_exec("LPUSH", "{a}list", "y"), MACHINE_BAD);
     assert_int_equal(apply_exec("HGET", "{a}none", "f"), MACHINE_BAD);
@@ -199,7 +185,7 @@ static void test_entries_restore_as_released(void **state)
     static const char wrong[] = "-ERR DUMP payload version or checksum are wrong\r\n";
     static const char valkey[] = "\0\1v\x50\0\x5e\x22\x07\x23\x87\x6a\xed\x3a";
     static const char *const bodies[] = {"\2\1\1m" /* a set */, "\7module", "\x70unknown"};
-    struct client *c = start_typed(3);
+    struct client *c = start(3);
     client_expect(c, "LPUSH {a}list x", ":1\r\n");
     for (size_t i = 0; i < ARRAY_SIZE(bodies); i++) {
         BUFFER_AUTO struct buffer payload = {0};
@@ -226,7 +212,7 @@ static bool lane_is_busy(void)
 static void test_strings_skip_the_lane(void **state)
 {
     static const char replies[] = "+OK\r\n:1\r\n+OK\r\n:0\r\n-ERR no such key\r\n";
-    struct client *c = start_typed(4);
+    struct client *c = start(4);
     say(c, "RENAME {a}warm {a}s\r\nCOPY {a}s {a}t\r\nSET {a}s 2\r\nRENAMENX {a}s {a}t\r\n"
            "RENAME {a}warm {a}s\r\n");
     for (unsigned n = 0; n < 10000 && c->out.len < strlen(replies); n++) {
@@ -242,7 +228,7 @@ static void test_strings_skip_the_lane(void **state)
 
 static void test_no_write_overtakes_a_rename(void **state)
 {
-    struct client *c = start_typed(4);
+    struct client *c = start(4);
     client_expect(c, FILL("{a}old", 2000), "$-1\r\n");
     cost();
     client_expect(c, "RENAME {a}old {a}list", "+OK\r\n");
@@ -260,7 +246,7 @@ static void test_no_write_overtakes_a_rename(void **state)
 /* The key is still absent at the leader when RENAME arrives. */
 static void test_rename_behind_the_first_push(void **state)
 {
-    struct client *c = start_typed(4);
+    struct client *c = start(4);
     struct client *pusher = client_connect(&rig, leader()), *mover = client_connect(&rig, leader());
     occupy_lane(pusher);
     say(mover, "RENAME {a}busy {a}list\r\nSET {a}busy s\r\n");
@@ -298,7 +284,7 @@ static void write_rows(struct buffer *out, uint64_t base_stamp)
 
 static void test_any_rows(void **state)
 {
-    struct client *c = start_typed(5);
+    struct client *c = start(5);
     struct prng prng = prng_make(5);
     const struct key key = key_at(
         leader(), head_of(0, 0).spaces->incarnation[0] + ROW_KEYSPACE_NODES, slice_str("Nnode"));
@@ -323,7 +309,7 @@ static void test_any_rows(void **state)
 static void test_missing_base_of_a_dropped_keyspace(void **state)
 {
     BUFFER_AUTO struct buffer bytes = {0};
-    struct client *c = start_typed(6);
+    struct client *c = start(6);
     bool damaged = false;
     write_rows(&bytes, 1);
     assert_int_equal(apply_bytes(&bytes, &damaged), MACHINE_STALE);
@@ -361,7 +347,7 @@ static void tamper(unsigned node, const char *name, bool deletes)
 
 static bool wrong_base_stops_replica(void)
 {
-    struct client *c = start_typed(7);
+    struct client *c = start(7);
     unsigned follower = leader() % 3 + 1;
     struct group_status status;
     client_expect(c, FILL("a", 2000), "$-1\r\n");
@@ -397,7 +383,7 @@ static void test_missing_nodes(void **state)
         (EVAL("return redis.call('LPOP', KEYS[1])") "1 a"),
     };
     static const char error[] = "-ERR The collection 'a' is damaged. Restore it from a backup";
-    struct client *first = start_typed(21), *c = client_connect(&rig, leader() % 3 + 1);
+    struct client *first = start(21), *c = client_connect(&rig, leader() % 3 + 1);
     struct group_status before, after;
     client_expect(c, FILL("a", 2000) "\r\n" FILL("{a}other", 2000), "$-1\r\n$-1\r\n");
     rig_run(&rig, 200000);
@@ -423,7 +409,7 @@ static void test_missing_nodes(void **state)
 
 static void test_numbers_share_a_batch(void **state)
 {
-    struct client *first = start_typed(8), *busy = client_connect(&rig, leader()), *c[2];
+    struct client *first = start(8), *busy = client_connect(&rig, leader()), *c[2];
     static const char lines[] = "REQ 1 LPUSH a x\r\nREQ 2 INCR {a}n\r\nREQ 3 " COUNT "{a}n\r\n"
                                 "REQ 4 LPOP {a}none\r\n",
                       replies[] = ":1\r\n:1\r\n:2\r\n$-1\r\n";
@@ -454,7 +440,7 @@ static void test_numbers_share_a_batch(void **state)
 /* A plain entry uses the request number after the lane has found it unused. */
 static bool number_counts_once(void)
 {
-    struct client *first = start_typed(9), *c[2];
+    struct client *first = start(9), *c[2];
     connect_twins(c);
     say(c[0], "REQ 1 INCR {a}n\r\n");
     say(c[1], "REQ 1 LPUSH a x\r\n");
@@ -475,7 +461,7 @@ static void test_number_taken_meanwhile(void **state)
 static void test_failovers(void **state)
 {
     enum { PUSHES = 600 };
-    struct client *c = start_typed(10);
+    struct client *c = start(10);
     char line[64], reply[32];
     client_ask(c, "SESSION NEW", 39);
     for (unsigned i = 1; i <= PUSHES; i++) {
@@ -516,7 +502,7 @@ static void expect_receipt(struct client *c, const char *line, const char *reply
 
 static void test_receipts(void **state)
 {
-    struct client *c = start_typed(11);
+    struct client *c = start(11);
     expect_receipt(c, "RECEIPT SADD a x y\r\nSADD a z", ":2\r\n", "replicas\r\n:3\r\n:1\r\n");
     expect_receipt(c, "RECEIPT SREM a none", ":0\r\n", "replicas\r\n:3\r\n");
     end(c);
@@ -528,7 +514,7 @@ static void test_receipts(void **state)
 
 static void test_exec(void **state)
 {
-    struct client *c = start_typed(12);
+    struct client *c = start(12);
     client_expect(c, "MULTI\r\nLPUSH a x\r\n" COUNT "{a}warm\r\nEXEC",
                   QUEUED2 "*2\r\n:1\r\n:2\r\n");
     expect_cost(1, 1, 0);
@@ -554,7 +540,7 @@ static void test_exec_leaves(void **state)
 {
     static const char lines[] = "WATCH {a}warm\r\nMULTI\r\nINCR {a}warm\r\n" //
         EVAL("return redis.call('INCR', 'b')") "0\r\nREQ 1 EXEC";
-    struct client *c = start_typed(13);
+    struct client *c = start(13);
     client_ask(c, "SESSION NEW", 39);
     client_expect(c, lines, "+OK\r\n" QUEUED2 "*2\r\n:2\r\n:1\r\n");
     rig_run(&rig, 100000);
@@ -566,7 +552,7 @@ static void test_exec_leaves(void **state)
 
 static bool watch_sees_its_batch(void)
 {
-    struct client *first = start_typed(14), *c[3];
+    struct client *first = start(14), *c[3];
     for (unsigned i = 0; i < ARRAY_SIZE(c); i++)
         c[i] = client_connect(&rig, leader());
     client_expect(c[2], "LPUSH a x\r\nWATCH a\r\nMULTI\r\nLPOP a",
@@ -587,7 +573,7 @@ static bool watch_sees_its_batch(void)
 static void test_watch(void **state)
 {
     assert_true(watch_sees_its_batch());
-    struct client *c = start_typed(15), *other = client_connect(&rig, 1);
+    struct client *c = start(15), *other = client_connect(&rig, 1);
     client_expect(
         c, "SADD {a}set x\r\nWATCH a\r\nSUNION a {a}set\r\nHLEN a\r\nMULTI\r\nHSET a f 1\r\nEXEC",
         ":1\r\n+OK\r\n*1\r\n$1\r\nx\r\n:0\r\n+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
@@ -608,7 +594,7 @@ static void test_cold_pipelines(void **state)
 {
     rig.often_flush = true;
     rig.small_cache = 1;
-    struct client *c = start_typed(16);
+    struct client *c = start(16);
     client_expect(c, FILL("{a}1", 4000) "\r\n" FILL("{a}2", 4000), "$-1\r\n$-1\r\n");
     push_out(c);
     for (int writes = 0; writes < 2; writes++) {
@@ -629,7 +615,7 @@ static void test_cold_nodes(void **state)
 {
     rig.often_flush = true;
     rig.small_cache = 1;
-    struct client *c = start_typed(16);
+    struct client *c = start(16);
     client_expect(c, FILL("{a}1", 2000) "\r\n" FILL("{a}2", 2000) "\r\n" FILL("{a}3", 2000),
                   "$-1\r\n$-1\r\n$-1\r\n");
     push_out(c);
@@ -650,7 +636,7 @@ static void test_cold_nodes(void **state)
 static void test_reads_rest(void **state)
 {
     static const char *const reads[] = {"LLEN a\r\n", "AT LOCAL LLEN a\r\n"};
-    struct client *first = start_typed(20), *c = client_connect(&rig, leader());
+    struct client *first = start(20), *c = client_connect(&rig, leader());
     client_expect(c, "LPUSH a x", ":1\r\n");
     for (size_t i = 0; i < ARRAY_SIZE(reads); i++) {
         eval_count_read_ns(host_of(&rig, leader())->front, 400000000);
@@ -666,7 +652,7 @@ static void test_reads_rest(void **state)
 
 static void test_locked_key(void **state)
 {
-    struct client *holder = start_typed(17), *c = client_connect(&rig, 1);
+    struct client *holder = start(17), *c = client_connect(&rig, 1);
     hold_lock(holder, 500000);
     say(c, "LPUSH {a}held x\r\n");
     rig_run(&rig, 200000);
@@ -678,7 +664,7 @@ static void test_locked_key(void **state)
 
 static void test_full_disk(void **state)
 {
-    struct client *c = start_typed(18);
+    struct client *c = start(18);
     client_expect(c, FILL("a", 2000), "$-1\r\n");
     rig.disk_short = 1u << 1 | 1u << 2 | 1u << 3;
     rig_views(&rig);
@@ -691,7 +677,7 @@ static void test_full_disk(void **state)
 
 static void test_events_come_once(void **state)
 {
-    struct client *c = start_typed(19), *listener = client_connect(&rig, 1);
+    struct client *c = start(19), *listener = client_connect(&rig, 1);
     rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_SET,
                                              .set = {.name = slice_str("notify-keyspace-events"),
                                                      .present = true,

@@ -404,13 +404,11 @@ static void compact_and_start(unsigned node)
  * Neither another late flush nor a move to empty owners revives them. */
 static void test_moved_rows_are_left(void **state)
 {
-    struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_FLUSHES}};
     struct cluster_command create = {.code = CLUSTER_QUORUM_CREATE,
                                      .quorum_create = {.name = slice_str("other"), .replicas = 3}};
     struct cluster_command flush = {.code = CLUSTER_QUORUM_FLUSH, .quorum_flush = {.stamp = 1}};
     rig.often_flush = true;
     begin(20, 3);
-    rig_obey(&rig, &on);
     rig_obey(&rig, &create);
     ask(1, "MSET a 1 b 1 c 1 d 1", "+OK\r\n");
     rig_run(&rig, 1000000);

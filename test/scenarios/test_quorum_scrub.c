@@ -185,7 +185,6 @@ static void test_unreadable(void **state)
 /* An owner is reported if unreadable old rows keep it from finding those that survive a flush. */
 static void test_unreadable_after_flush(void **state)
 {
-    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_FLUSHES}};
     struct cluster_command flush = {.code = CLUSTER_QUORUM_FLUSH, .quorum_flush = {.stamp = 1}};
     rig_start_quorum(&rig, 11, 3);
     write_all(0, "value");
@@ -193,7 +192,6 @@ static void test_unreadable_after_flush(void **state)
     scrub();
     spoil(2, 0, UNREADABLE);
     flush.quorum_flush.keyspace = cluster_state_keyspace(rig.state, slice_str("2"))->id;
-    rig_obey(&rig, &on);
     rig_obey(&rig, &flush);
     rig_views(&rig);
     rig_run(&rig, 5000000);

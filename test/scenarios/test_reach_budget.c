@@ -344,8 +344,6 @@ static void check_wait(unsigned node, void (*set_full)(bool full), const char *e
 static void test_wait_is_no_conflict(void **state)
 {
     start(45);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
     rig_views(&rig);
     struct client *c = client_connect(&rig, 4);
     client_expect(c, "XADD {t}news 1-1 text headline", "$3\r\n1-1\r\n");

@@ -146,8 +146,6 @@ static void start(uint64_t seed)
 {
     prng = prng_make(seed);
     rig_start(&rig, seed, 1, 1);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
     rig_views(&rig);
     rig_leaders(&rig);
     struct client *c = client_connect(&rig, 1);

@@ -259,8 +259,6 @@ static void test_cold_cache_shrinks_in_batches(void **state)
     rig.small_cache = 1;
     rig_start(&rig, 6, 1, 1);
     rig_leaders(&rig);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_MAXSIZE}});
     struct host *h = host_of(&rig, 1);
     struct client *c = client_connect(&rig, 1);
     sweep_install(h->fronts);

@@ -121,8 +121,6 @@ static void test_local_read_of_new_group(void **state)
 {
     rig_start(&rig, 4, 3, 3);
     rig_leaders(&rig);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_LAYERS}});
     rig_obey(&rig,
              &(struct cluster_command){
                  .code = CLUSTER_KEYSPACE_CREATE,

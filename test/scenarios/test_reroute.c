@@ -19,8 +19,6 @@ static void start(const char *partitions)
     char line[64];
     deaf = 0;
     rig_start(&rig, 23, OUTSIDER, 3);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
     rig_leaders(&rig);
     admin = client_connect(&rig, 1);
     late = client_connect(&rig, OUTSIDER);
@@ -156,8 +154,6 @@ static void test_order_through_a_cancel(void **state)
 
 static void begin_spreading(void)
 {
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_RESHARD}});
     const struct cluster_keyspace *k = cluster_state_place(rig.state, 0);
     rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_RESHARD_BEGIN,
                                              .reshard_begin = {k->id, k->epoch}});

@@ -74,8 +74,6 @@ static int setup(void **state)
 {
     rig_start(&rig, 5, 3, 3);
     rig_leaders(&rig);
-    rig_obey(&rig, &(struct cluster_command){CLUSTER_FEATURE, .feature = {WIRE_FEATURE_HOMES}});
-    rig_obey(&rig, &(struct cluster_command){CLUSTER_FEATURE, .feature = {WIRE_FEATURE_RESHARD}});
     rig_obey(&rig,
              &(struct cluster_command){CLUSTER_HOME_FLUSH, .home_flush = {ZERO, 0, slot_home(0)}});
     hear();

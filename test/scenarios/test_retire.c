@@ -172,8 +172,6 @@ static void test_dropped(void **state)
 static void test_dropped_before_applied(void **state)
 {
     rig_start(&rig, 8, 3, 3);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
     rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_KEYSPACE_CREATE,
                                              .keyspace_create = {.name = slice_str("extra"),
                                                                  .mode = RING_STRONG,

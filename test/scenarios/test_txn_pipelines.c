@@ -30,8 +30,6 @@ static struct client *start(uint64_t seed)
 {
     rig_start(&rig, seed, OUTSIDER, 3);
     rig_leaders(&rig);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_RESHARD}});
     const struct cluster_keyspace *k = cluster_state_place(rig.state, 0);
     rig_obey(&rig,
              &(struct cluster_command){.code = CLUSTER_ATOMIC,
