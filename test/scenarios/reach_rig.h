@@ -160,9 +160,9 @@ static void rig_found(struct rig *r)
 static void rig_quorum(struct rig *r)
 {
     const struct cluster_command c = {.code = CLUSTER_KEYSPACE_CREATE,
-                                 .keyspace_create = {.name = slice_str("2"),
-                                                     .mode = RING_QUORUM,
-                                                     .replicas = (uint8_t)r->quorum}};
+                                      .keyspace_create = {.name = slice_str("2"),
+                                                          .mode = RING_QUORUM,
+                                                          .replicas = (uint8_t)r->quorum}};
     rig_obey(r, &c);
     static const struct cluster_limits limits = {.moves_per_node = 2, .moves = 8};
     BUFFER_AUTO struct buffer bytes = {0};

@@ -4,7 +4,6 @@
 #include "command/atomic/eval.h"
 #include "lane_rig.h"
 #include "machine/machine_writes.h"
-#include "route/lane/lane.h"
 #include "support/skip.h"
 #include "types/dump.h"
 #include "types/nodes.h"
@@ -205,8 +204,7 @@ static void test_entries_restore_as_released(void **state)
 
 static bool lane_is_busy(void)
 {
-    const struct reach *r = host_of(&rig, leader())->front->reach;
-    return lane_exists(r, (uint16_t)partition_of("a"), r->spaces.incarnation[0]);
+    return map64_count(host_of(&rig, leader())->front->reach->lanes) > 0;
 }
 
 static void test_strings_skip_the_lane(void **state)

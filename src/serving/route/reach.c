@@ -345,8 +345,7 @@ static void users_bring(struct front *f)
     cluster_state_members(s, &members);
     r->users_first |= members == 1 && cluster_state_member(s, r->view->self) != NULL;
     if ((!r->users_first && f->node->hooks.users_read == NULL) ||
-        r->view->trust != CLUSTER_CONFIRMED ||
-        !cluster_has_floor(s))
+        r->view->trust != CLUSTER_CONFIRMED || !cluster_has_floor(s))
         return;
     BUFFER_AUTO struct buffer users = {0}, bytes = {0};
     users_encode(f->users, &users);

@@ -657,9 +657,12 @@ void lane_mark(struct serve_batch *b)
             lane_mark_item(i);
 }
 
-bool lane_exists(const struct reach *r, uint16_t partition, uint32_t incarnation)
+bool lane_writes_collection(const struct reach *r, const struct key *key)
 {
-    return map64_get(r->lanes, name_of(partition, incarnation)) != NULL;
+    const struct lane *l = map64_get(r->lanes, name_of(key->partition, key->keyspace));
+    struct record record;
+    return l != NULL && l->batch.writes != NULL && overlay_get(l->batch.writes, key, &record) &&
+           record_typed(&record);
 }
 
 uint64_t lane_due_us(const struct serve_item *i)

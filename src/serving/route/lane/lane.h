@@ -39,6 +39,7 @@
 #include "base/prng.h"
 #include "route/run_limits.h"
 
+struct key;
 struct lane_keys;
 struct lane_request;
 struct reach;
@@ -70,7 +71,8 @@ struct lane_item {         /* embedded in a serve_item */
  * may skip it (lane_strings.h). */
 void lane_mark(struct serve_batch *b);
 void lane_mark_item(struct serve_item *i); /* of a partition whose lane the connection uses */
-bool lane_exists(const struct reach *r, uint16_t partition, uint32_t incarnation);
+/* Whether the last batch of the key's lane, which may be in flight, puts a collection there. */
+bool lane_writes_collection(const struct reach *r, const struct key *key);
 /* Queues the item. It must be its connection's first unfinished one, and this shard must lead its
  * group. */
 void lane_enter(struct serve_item *i);

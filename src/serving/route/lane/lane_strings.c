@@ -16,12 +16,14 @@ bool lane_strings_may_skip(struct slice request)
     return cmd != NULL && machine_way_of(cmd) == MACHINE_BY_ENTRY_ON_STRINGS;
 }
 
-/* Only lanes and transactions make collections. A former leader may have had either. */
-static bool types_may_change(const struct serve_item *i, const struct group *g,
-                             const struct lane_request *q)
+/* Besides a lane, only a former leader or the holder of a key's lock can have put a collection
+ * into an entry that is not applied yet. */
+static bool may_be_overwritten(const struct serve_item *i, struct group *g)
 {
-    return !group_settled(g) || serve_part(i)->locking > 0 || serve_part(i)->unlocking > 0 ||
-           lane_exists(i->batch->front->reach, i->request.partition, q->incarnation);
+    struct machine *m = i->batch->front->reach->machine;
+    struct machine_txn holder;
+    return !group_settled(g) || (!serve_part(i)->clean &&
+                                 machine_holder(m, g, i->request.command, &holder) != MACHINE_DONE);
 }
 
 /* Only a lane logs whole values for a history, and admits a move when space is short. */
@@ -31,16 +33,17 @@ static bool needs_rows(struct front *f, struct group *g, const struct lane_reque
            node_disk_tight(f->node) || !serve_may_grow(f, g, RESERVE_ADDS, 0);
 }
 
-/* Whether each key of the command decoded last is known to be a string, or absent. Adds those
- * that are on disk to m->cold. */
-static bool has_only_strings(struct machine *m, struct group *g)
+/* Whether each key of the command decoded last is known to be a string or absent, also after
+ * the lane's batch. Adds those that are on disk to m->cold. */
+static bool has_only_strings(const struct reach *r, struct group *g)
 {
+    struct machine *m = r->machine;
     const struct call_key *keys = (const struct call_key *)(const void *)m->keys.data;
     bool only = true;
     for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++) {
         const struct key header = key_for_header(&keys[k].key);
         struct record record;
-        if (header.partition != group_id(g))
+        if (header.partition != group_id(g) || lane_writes_collection(r, &keys[k].key))
             return false;
         int st = group_look(g, &header, &record);
         if (st == ST_COLD)
@@ -87,8 +90,8 @@ void lane_strings_serve(struct serve_item *i, struct group *g)
     struct lane_request q;
     cold_keys_clear(&m->cold);
     if (lane_request_open(f, i->request.command, &q) && q.way == MACHINE_BY_ENTRY_ON_STRINGS &&
-        i->request.write && !types_may_change(i, g, &q) && !needs_rows(f, g, &q) &&
-        has_only_strings(m, g)) {
+        i->request.write && !needs_rows(f, g, &q) && has_only_strings(f->reach, g) &&
+        !may_be_overwritten(i, g)) {
         serve_as_entry(i, g);
     } else if (m->cold.count > 0 && !i->lane.fetched) {
         i->lane.fetched = true;
