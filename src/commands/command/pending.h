@@ -48,8 +48,7 @@ struct call_scan {
     unsigned partitions;
     bool has_cursor; /* these two: as in struct machine_scan */
     uint64_t cursor;
-    /* For each partition, as in store/engine_page.h; the rows end with the first dead one. Leaders
-     * of older builds ignore it. */
+    /* For each partition, as in store/engine_page.h; the rows end with the first dead one. */
     uint32_t dead_max;
 };
 struct call_rows {

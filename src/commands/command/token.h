@@ -21,8 +21,7 @@
  * longest time are left out.
  *
  * No client reads the cluster log, so its partition has no index to name. It holds the highest
- * stamp that the connection has seen in quorum keyspaces instead (token_stamp_place). Older builds
- * pass that on like any index, and their own tokens have none. */
+ * stamp that the connection has seen in quorum keyspaces instead (token_stamp_place). */
 #pragma once
 
 #include <stdint.h>

@@ -301,8 +301,8 @@ static bool restore_going(void *ctx)
     return call_going(ctx);
 }
 
-/* Decodes the payload into *string, or into *k if it is a collection. Replicas of builds without
- * collections apply the same entries and keep their replies, so an entry is answered as there. */
+/* Decodes the payload into *string, or into *k if it is a collection. An entry is answered as in
+ * releases without collections: replicas keep its reply, and replay the logs of those. */
 static bool restore_value(struct call *c, struct buffer *string, struct open_key *k)
 {
     struct slice payload = call_arg(c, 3);

@@ -153,8 +153,7 @@ static void on_look(struct env_timer *timer)
 static void follow(struct call *c, const struct cluster_result *result, int64_t deleted, bool more)
 {
     struct env *env = c->shard->env;
-    /* ST_EXISTS: another node has brought its users first */
-    bool again = result->st == ST_AGAIN || result->st == ST_EXISTS;
+    bool again = result->st == ST_AGAIN;
     if (result->st < 0 && !again) {
         cluster_reply_refusal(c, 0, result);
         return;

@@ -326,8 +326,7 @@ struct users_brought {
 static void users_done(struct cluster_proposal *p, int st, const struct cluster_result *result)
 {
     struct users_brought *b = container_of(p, struct users_brought, proposal);
-    bool done = st == 0 && (result->st == 0 || result->st == ST_EXISTS);
-    if (!done && b->front->reach != NULL)
+    if ((st != 0 || result->st != 0) && b->front->reach != NULL)
         b->front->reach->users_asked = false; /* tried again with the next view */
     free(b);
 }

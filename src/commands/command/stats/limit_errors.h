@@ -1,6 +1,6 @@
 /* Records the error replies that report a limit of time or size (node/refused.h).
  *
- * A request may run several times, and be refused on another shard or by an older build. So it is
+ * A request may run several times, and be refused on another shard or node. So it is
  * counted where its reply reaches the session, and the limit is recognized by the error's text,
  * which no release changes. test/suites/refusals checks that each refusal counts once. */
 #pragma once

@@ -25,9 +25,8 @@
  *   once for each holder.
  * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys. One
  *   that lists keys goes back to its sender instead.
- * - A request on strings that an entry may hold is logged as a command if its writes are
- *   large. If it needs the lane it is a batch by itself, so the replicas can't refuse what the lane
- *   accepted.
+ * - A request on strings that an entry may hold is logged as a command if its writes are large. If
+ *   it needs the lane it is a batch by itself, so the replicas can't refuse what the lane accepted.
  * - No request is run after its deadline (serve.h), or once its reruns have used script-time-max.
  */
 #pragma once
