@@ -344,8 +344,6 @@ static void check_wait(unsigned node, void (*set_full)(bool full), const char *e
 static void test_wait_is_no_conflict(void **state)
 {
     start(45);
-    rig_obey(&rig, &(struct cluster_command){.code = CLUSTER_FEATURE,
-                                             .feature = {.feature = WIRE_FEATURE_TYPES}});
     rig_views(&rig);
     struct client *c = client_connect(&rig, 4);
     client_expect(c, "XADD {t}news 1-1 text headline", "$3\r\n1-1\r\n");
@@ -435,22 +433,6 @@ static void test_others_results_refuse_nothing(void **state)
     large_of(4)->machine_bytes = 64 << 20;
     size_t bytes = 16 * (7000000 + strlen("$7000000\r\n\r\n"));
     assert_int_equal(client_ask(c, (const char *)lines.data, bytes).len, bytes);
-    client_free(c);
-    end();
-}
-
-/* They wait 10 ms after each share, and have one timeout for all. */
-static void test_older_askers_get_long_shares(void **state)
-{
-    start(38);
-    struct client *c = client_connect(&rig, 4);
-    client_expect(c, "GET {t}short", "$1\r\ns\r\n");
-    for (unsigned i = 1; i <= 3; i++)
-        host_of(&rig, i)->front->reach->features &= ~(UINT64_C(1) << WIRE_FEATURE_REPAIR);
-    uint64_t asks = host_of(&rig, 4)->front->reach->rpc_last;
-    client_ask(c, "GET {t}long\r\nGET {t}long\r\nGET {t}long", 3 * REPLY_BYTES);
-    assert_int_equal(c->out.len, 3 * REPLY_BYTES);
-    assert_int_equal(host_of(&rig, 4)->front->reach->rpc_last, asks + 1);
     client_free(c);
     end();
 }
@@ -569,7 +551,6 @@ int main(void)
         cmocka_unit_test(test_guess_waits_for_a_part),
         cmocka_unit_test(test_crowded_leader_cuts_no_short_batch),
         cmocka_unit_test(test_others_results_refuse_nothing),
-        cmocka_unit_test(test_older_askers_get_long_shares),
         cmocka_unit_test(test_dropped_read_counts_once),
         cmocka_unit_test(test_paused_write_holds_only_itself),
         cmocka_unit_test(test_transactions_give_way),

@@ -60,44 +60,42 @@
 #include "call/place.h"
 #include "group/group.h"
 
+/* Logs and messages hold these numbers, so none is changed or used again. */
 enum machine_op {
-    MACHINE_RUN = 1, /* one command */
-    MACHINE_EXEC,    /* several, each with its own reply */
-    MACHINE_VERSIONS,
-    MACHINE_CLOSE, /* n keyspaces: incarnations below those named are closed */
-    MACHINE_TICK,  /* brings nothing but its time */
-    MACHINE_SCAN,  /* a read of many rows, of the one db named; serve.c carries it out */
-    MACHINE_COUNT, /* the same: how many live */
+    MACHINE_RUN = 1,  /* one command */
+    MACHINE_EXEC = 2, /* several, each with its own reply */
+    MACHINE_VERSIONS = 3,
+    MACHINE_CLOSE = 4, /* n keyspaces: incarnations below those named are closed */
+    MACHINE_TICK = 5,  /* brings nothing but its time */
+    MACHINE_SCAN = 6,  /* a read of many rows, of the one db named; serve.c carries it out */
+    MACHINE_COUNT = 7, /* the same: how many live */
     /* of transactions over several partitions (machine_txn.h) */
-    MACHINE_LOCK,
-    MACHINE_INTENT,
-    MACHINE_COMMIT,
-    MACHINE_PUSH,
-    MACHINE_RESOLVE,
-    MACHINE_FORGET,
-    MACHINE_INDEX,  /* a read: how far the log is applied */
-    MACHINE_SCRIPT, /* no entry: the leader runs a script (route/lane/lane_request.h) */
-    MACHINE_BACKUP, /* no entry: a step of BACKUP BEGIN at the leader (route/backup/serve_backup.h)
-                     */
-    MACHINE_SESSIONS,       /* u64 ms: sessions end that were begun before it (requests.h); needs
-                             * WIRE_FEATURE_SESSIONS */
-    MACHINE_ROWS = 19,      /* machine_writes.h; needs WIRE_FEATURE_TYPES, as do all that follow */
+    MACHINE_LOCK = 8,
+    MACHINE_INTENT = 9,
+    MACHINE_COMMIT = 10,
+    MACHINE_PUSH = 11,
+    MACHINE_RESOLVE = 12,
+    MACHINE_FORGET = 13,
+    MACHINE_INDEX = 14,     /* a read: how far the log is applied */
+    MACHINE_BACKUP = 16,    /* no entry: a step of BACKUP BEGIN (route/backup/serve_backup.h) */
+    MACHINE_SESSIONS = 17,  /* u64 ms: sessions end that were begun before it (requests.h) */
+    MACHINE_ROWS = 19,      /* machine_writes.h */
     MACHINE_LOCK_MORE = 21, /* these two: machine_txn.h */
-    MACHINE_NODES,
-    MACHINE_PEEK,        /* a read (machine_peek.h), once all members know WIRE_FEATURE_RESHARD */
+    MACHINE_NODES = 22,
+    MACHINE_PEEK = 23,   /* a read (machine_peek.h) */
     MACHINE_RECALL = 24, /* a read: what the partition remembers of a numbered request */
     MACHINE_WAIT = 25,   /* a read that is answered when a key has news (route/wait_bytes.h) */
     /* No entry; opened as MACHINE_RUN. A numbered try of a blocking command, of which no earlier
      * copy can arrive later. So it need not be remembered if it writes nothing. */
-    MACHINE_FIRST_TRY,
-    MACHINE_SWEEP = 27, /* sweep_step.h */
-    MACHINE_HISTORY,    /* these two: machine_history.h; they need WIRE_FEATURE_HISTORY */
-    MACHINE_EXPIRED,
-    MACHINE_CHANGES, /* a read of a history (history_read.h), with the same feature */
-    MACHINE_FILL,    /* these four: machine_reshard.h; all from here on need WIRE_FEATURE_RESHARD */
-    MACHINE_FILLED,
-    MACHINE_SEAL,
-    MACHINE_UNSEAL,
+    MACHINE_FIRST_TRY = 26,
+    MACHINE_SWEEP = 27,   /* sweep_step.h */
+    MACHINE_HISTORY = 28, /* these two: machine_history.h */
+    MACHINE_EXPIRED = 29,
+    MACHINE_CHANGES = 30, /* a read of a history (history_read.h) */
+    MACHINE_FILL = 31,    /* these four: machine_reshard.h */
+    MACHINE_FILLED = 32,
+    MACHINE_SEAL = 33,
+    MACHINE_UNSEAL = 34,
 };
 
 enum machine_flags {
@@ -105,11 +103,11 @@ enum machine_flags {
     MACHINE_TTLS = 2,
     MACHINE_REQUEST = 4,
     MACHINE_HOMES = 8,
-    MACHINE_LANE = 16, /* of RUN and EXEC: no entry, a lane runs it; needs WIRE_FEATURE_LANE */
+    MACHINE_LANE = 16, /* of RUN and EXEC: no entry, a lane runs it */
     MACHINE_CALLER = 32,
     MACHINE_SPREAD =
         64, /* with MACHINE_LANE: its keys are of any partitions (route/lane/lane_txn.h) */
-    MACHINE_LARGE = 128, /* in an entry it needs WIRE_FEATURE_LARGE */
+    MACHINE_LARGE = 128, /* the number of conditions is a u32 */
 };
 enum machine_scan_flags {
     SCAN_START = 1,
@@ -117,9 +115,9 @@ enum machine_scan_flags {
     SCAN_EXCLUSIVE = 4,
     SCAN_REVERSE = 8,
     SCAN_KEYS = 16,
-    SCAN_LOST = 32,    /* in a quorum keyspace: of what lost against concurrent writes */
-    SCAN_STRINGS = 64, /* builds without collections ignore it */
-    SCAN_CURSOR = 128, /* needs WIRE_FEATURE_HOME_SCANS */
+    SCAN_LOST = 32, /* in a quorum keyspace: of what lost against concurrent writes */
+    SCAN_STRINGS = 64,
+    SCAN_CURSOR = 128,
 };
 
 #define MACHINE_FORMAT      1
@@ -145,8 +143,8 @@ enum machine_outcome {
 /* Whether a command may be in an entry. Of several commands the highest counts. */
 enum machine_way {
     MACHINE_BY_ENTRY,
-    MACHINE_BY_ENTRY_ON_STRINGS, /* released logs have it; on a collection: MACHINE_TYPED */
-    MACHINE_BY_LANE,             /* older builds do not know it */
+    MACHINE_BY_ENTRY_ON_STRINGS, /* on a collection: MACHINE_TYPED */
+    MACHINE_BY_LANE,             /* replicas refuse it */
 };
 
 static inline enum machine_way machine_way_of(const struct command *cmd)
@@ -156,12 +154,12 @@ static inline enum machine_way machine_way_of(const struct command *cmd)
     return cmd->flags & CMD_LANE ? MACHINE_BY_LANE : MACHINE_BY_ENTRY_ON_STRINGS;
 }
 
-/* The way of a new request. A SET with a recent option takes the lane, so that logs hold only its
- * rows. Older builds do log it, so replicas judge entries by machine_way_of(). */
+/* The way of a new request. A SET that compares takes the lane, as in an entry that is a syntax
+ * error. Early releases did log it, so replicas judge entries by machine_way_of(). */
 static inline enum machine_way machine_way_with(const struct command *cmd, const struct slice *argv,
                                                 int argc)
 {
-    if (argc > 4 && cmd->does == DO_set && command_set_feature(argv, argc) != 0)
+    if (argc > 4 && cmd->does == DO_set && command_set_compares(argv, argc))
         return MACHINE_BY_LANE;
     return machine_way_of(cmd);
 }
@@ -246,6 +244,11 @@ int machine_renew(uint8_t *bytes, size_t len, const struct machine_spaces *space
 static inline void machine_send_to_lane(uint8_t *bytes) /* in place, after MACHINE_TYPED */
 {
     bytes[3] |= MACHINE_LANE;
+}
+
+static inline void machine_make_entry(uint8_t *bytes) /* in place: route/lane/lane_strings.h */
+{
+    bytes[3] &= (uint8_t)~MACHINE_LANE;
 }
 
 static inline void machine_mark_repeat(uint8_t *bytes) /* in place, after an unknown outcome */

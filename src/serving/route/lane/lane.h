@@ -4,7 +4,7 @@
  *   serve ─▶ queue ─▶ batch ─▶ one command in the group's log ─▶ replies
  *              ▲        │
  *              └────────┴─ set aside: for a lock, a row on disk, the log's time, a script's text,
- *                       │             a feature (types_switch.h) or the slot for large entries
+ *                       │             or the slot for large entries
  *                       └▶ lane_txn.h: it needs another partition, keyspace or node
  *
  * The lane runs its queue as one batch (lane_batch.h), proposes its writes on condition that the
@@ -25,9 +25,8 @@
  *   once for each holder.
  * - A request that had to run again LANE_TRIES_MAX times leaves the lane and locks its keys. One
  *   that lists keys goes back to its sender instead.
- * - A request on strings that older builds would log is logged as a command if its writes are
- *   large. If it needs the lane it is a batch by itself, so the replicas can't refuse what the lane
- *   accepted.
+ * - A request on strings that an entry may hold is logged as a command if its writes are large. If
+ *   it needs the lane it is a batch by itself, so the replicas can't refuse what the lane accepted.
  * - No request is run after its deadline (serve.h), or once its reruns have used script-time-max.
  */
 #pragma once
@@ -39,6 +38,7 @@
 #include "base/prng.h"
 #include "route/run_limits.h"
 
+struct key;
 struct lane_keys;
 struct lane_request;
 struct reach;
@@ -56,18 +56,22 @@ struct lane_item {         /* embedded in a serve_item */
     unsigned rows;     /* the most rows that a run reached before a cold one */
     unsigned position; /* its index among the requests of its transaction */
     bool enters;       /* it goes through the lane */
-    bool needed;       /* it can't be served outside the lane */
+    bool needed;       /* it has the flag MACHINE_LANE */
     bool script;       /* it contains a script */
     bool met_lock;     /* it was blocked by serve_item.holder */
     bool went_first;   /* it had priority since the holder was last seen with locks */
     bool sought;       /* a search for its script's text was started */
-    bool large;        /* it waits for WIRE_FEATURE_LARGE */
+    bool fetched;      /* lane_strings.c has fetched its keys */
     bool needs_slot;   /* it runs only with the slot for large entries, and first in its batch */
     bool alone;        /* it needs a transaction of its own */
 };
 
-/* Marks the items that enter the lane, in a batch where some need it. */
+/* Marks the items that enter the lane, in a batch where some need it. Marks none if all of those
+ * may skip it (lane_strings.h). */
 void lane_mark(struct serve_batch *b);
+void lane_mark_item(struct serve_item *i); /* of a partition whose lane the connection uses */
+/* Whether the last batch of the key's lane, which may be in flight, puts a collection there. */
+bool lane_writes_collection(const struct reach *r, const struct key *key);
 /* Queues the item. It must be its connection's first unfinished one, and this shard must lead its
  * group. */
 void lane_enter(struct serve_item *i);

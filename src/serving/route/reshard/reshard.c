@@ -19,7 +19,6 @@
 #include "route/reshard/reshard_copy.h"
 #include "route/retire.h"
 #include "store/cold_rows.h"
-#include "wire/version.h"
 
 #define PAUSE_US       2000000 /* clients wait this long at most; then the attempt is cancelled */
 #define SEAL_AGAIN_US  5000
@@ -484,8 +483,6 @@ void reshard_tick(struct reach *r)
 
 void reshard_follow_view(struct reach *r)
 {
-    if (!(cluster_state_features(r->view->state) >> WIRE_FEATURE_RESHARD & 1))
-        return;
     if (r->reshard == NULL) {
         r->reshard = mem_alloc(sizeof(*r->reshard));
         *r->reshard = (struct reshard){
@@ -521,8 +518,8 @@ bool reshard_delays(const struct reach *r, const struct route_request *request)
         !reshard_noted_delays(&x->attempt.noted) || !machine_bytes_open(request->command, &o))
         return false;
     /* Transactions that have their locks go on. */
-    return o.spaces.keyspace[k->place] == k->id && (o.op == MACHINE_RUN || o.op == MACHINE_EXEC ||
-                                                    o.op == MACHINE_SCRIPT || o.op == MACHINE_LOCK);
+    return o.spaces.keyspace[k->place] == k->id &&
+           (o.op == MACHINE_RUN || o.op == MACHINE_EXEC || o.op == MACHINE_LOCK);
 }
 
 void reshard_free(struct reach *r)
