@@ -26,59 +26,36 @@ static void bring_back(void)
     rig_run(&rig, 5000000);
 }
 
-/* Makes the node announce a build without stamped flushes. */
-static void make_older(unsigned node)
-{
-    const uint64_t features = wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_FLUSHES);
-    const struct cluster_command c = {.code = CLUSTER_UPDATE,
-                                      .update = {.node = node,
-                                                 .host = slice_str("10.0.0.1"),
-                                                 .client_port = 7400,
-                                                 .peer_port = 7401,
-                                                 .version_min = 1,
-                                                 .version_max = 2,
-                                                 .features = features}};
-    rig_obey(&rig, &c);
-    hear();
-}
-
-static void allow_stamps(void)
+static void set_flush_stamps(const char *value)
 {
     const struct cluster_command set = {
         .code = CLUSTER_SET,
-        .set = {.name = slice_str("flush-stamps"), .present = true, .value = slice_str("yes")}};
+        .set = {.name = slice_str("flush-stamps"), .present = true, .value = slice_str(value)}};
     rig_obey(&rig, &set);
     hear();
 }
 
-static bool stamps_on(void)
-{
-    return (cluster_state_features(rig.state) >> WIRE_FEATURE_FLUSHES & 1) != 0;
-}
-
 /* DEL and FLUSHDB during a split. An isolated node's write after a DEL survives. Its write after a
- * flush survives only if FLUSH_TAKES_US has passed. None survives a flush if a member runs an older
- * build, or if flush-stamps, which rules out a downgrade, is off. */
+ * flush survives only if FLUSH_TAKES_US has passed. The setting flush-stamps has no effect. */
 static void test_emptied_while_apart(void **state)
 {
     static const struct {
         const char *empties, *reply;
         uint64_t wait_us;
-        bool stays, older, unset;
+        bool stays;
+        const char *flush_stamps;
     } cases[] = {
-        {"DEL a b", ":2\r\n", 1000000, true, false, false},
-        {"FLUSHDB", "+OK\r\n", 1000000, false, false, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US - 1000000, false, false, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, false, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, false, true, false},
-        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, false, false, true},
+        {"DEL a b", ":2\r\n", 1000000, true, NULL},
+        {"FLUSHDB", "+OK\r\n", 1000000, false, NULL},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US - 1000000, false, NULL},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, NULL},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, "no"},
+        {"FLUSHDB", "+OK\r\n", FLUSH_TAKES_US + 1000000, true, "yes"},
     };
     for (unsigned n = 0; n < ARRAY_SIZE(cases); n++) {
         rig_start_quorum(&rig, 49 + n, 3);
-        if (cases[n].older)
-            make_older(2);
-        if (!cases[n].unset)
-            allow_stamps();
+        if (cases[n].flush_stamps != NULL)
+            set_flush_stamps(cases[n].flush_stamps);
         struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
         client_expect(c, "MSET a 1 b 2", "+OK\r\n");
         rig_run(&rig, 1000000);
@@ -89,7 +66,6 @@ static void test_emptied_while_apart(void **state)
         bring_back();
         client_expect(c, "AT all GET a\r\nAT all GET b",
                       cases[n].stays ? "$5\r\nlater\r\n$-1\r\n" : "$-1\r\n$-1\r\n");
-        assert_int_equal(stamps_on(), n > 0 && !cases[n].older && !cases[n].unset);
         client_free(c);
         client_free(d);
         rig_end(&rig);
@@ -104,7 +80,6 @@ static void test_outlived(void **state)
     for (unsigned n = 0; n < 4; n++) {
         rig.often_flush = n % 2 == 1;
         rig_start_quorum(&rig, 60 + n, 3);
-        allow_stamps();
         struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
         uint32_t before = incarnation();
         client_expect(c, "MSET a 1 b 1 c 1 n 5\r\nINCR old", "+OK\r\n:1\r\n");
@@ -151,17 +126,10 @@ static void flush_by(uint64_t stamp)
     hear();
 }
 
-static void switch_on(void)
-{
-    const struct cluster_command on = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_FLUSHES}};
-    rig_obey(&rig, &on);
-}
-
 /* A write that survives the second flush reaches node 3 before that node knows of the first. */
 static void test_outlived_unheard(void **state)
 {
     rig_start_quorum(&rig, 70, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
     deaf = 1u << 3;
     flush_by(1);
@@ -186,7 +154,6 @@ static void test_forgotten_flush(void **state)
         struct cluster_state *before, *after;
         rig.often_flush = true; /* so that the replica's state survives the crash */
         rig_start_quorum(&rig, 71, 3);
-        switch_on();
         cluster_state_encode(&bytes, rig.state);
         assert_int_equal(cluster_state_decode(buffer_slice(&bytes), &before), 0);
         struct client *c = client_in_quorum(&rig, 1);
@@ -244,7 +211,6 @@ static void test_down_has_nothing_to_move(void **state)
     BUFFER_AUTO struct buffer bytes = {0};
     struct cluster_state *before, *after;
     rig_start_quorum(&rig, 79, 3);
-    switch_on();
     cluster_state_encode(&bytes, rig.state);
     assert_int_equal(cluster_state_decode(buffer_slice(&bytes), &before), 0);
     struct client *c = client_in_quorum(&rig, 1);
@@ -295,7 +261,6 @@ static void test_rows_wait_for_stamps_only(void **state)
 static void test_moves_on_a_short_disk(void **state)
 {
     rig_start_quorum(&rig, 74, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
     uint32_t before = incarnation();
     client_expect(c, "AT all SET a 1\r\nAT all SET b 1", "+OK\r\n+OK\r\n");
@@ -315,7 +280,6 @@ static void test_flush_after_wrong_clocks(void **state)
 {
     static const int64_t ahead_us = 600000000;
     rig_start_quorum(&rig, 73, 3);
-    switch_on();
     for (unsigned i = 1; i <= 3; i++)
         sim_clock_step(process_clock(rig.p[i]), world_now_us(rig.world), ahead_us);
     rig_run(&rig, 5000000);
@@ -339,7 +303,6 @@ static void test_moves_and_flushes(void **state)
         .quorum_create = {.name = slice_str("other"), .replicas = 3}};
     struct cluster_command flush = {.code = CLUSTER_QUORUM_FLUSH};
     rig_start_quorum(&rig, 75, 3);
-    switch_on();
     rig_obey(&rig, &create);
     hear();
     struct client *c = client_in_quorum(&rig, 1);
@@ -364,7 +327,6 @@ static void test_moves_and_flushes(void **state)
 static void test_moves_are_waited_for(void **state)
 {
     rig_start_quorum(&rig, 76, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1);
     client_expect(c, "MSET a 1 n 5", "+OK\r\n");
     rig_run(&rig, 1000000);
@@ -381,7 +343,6 @@ static void test_writes_beat_what_is_moved(void **state)
 {
     static const int64_t ahead_us = 400000;
     rig_start_quorum(&rig, 81, 3);
-    switch_on();
     sim_clock_step(process_clock(rig.p[3]), world_now_us(rig.world), ahead_us);
     rig_run(&rig, 1000000);
     struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 3);
@@ -406,7 +367,6 @@ static void test_writes_beat_what_is_moved(void **state)
 static void test_under_way(void **state)
 {
     rig_start_quorum(&rig, 82, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 3), *d = client_in_quorum(&rig, 3);
     client_expect(c, "AT all SET n 5", "+OK\r\n");
     deaf = 1u << 3;
@@ -433,7 +393,6 @@ static void test_under_way(void **state)
 static void test_flush_without_time(void **state)
 {
     rig_start_quorum(&rig, 83, 3);
-    allow_stamps();
     struct client *c = client_in_quorum(&rig, 2);
     process_die(rig.p[1], PROCESS_POWERCUT);
     cut_off(1);
@@ -457,7 +416,6 @@ static void test_flush_without_time(void **state)
 static void test_flush_not_begun(void **state)
 {
     rig_start_quorum(&rig, 84, 3);
-    allow_stamps();
     struct client *c = client_in_quorum(&rig, 1);
     client_expect(c, "SET a 1", "+OK\r\n");
     propose_st = ST_UNCERTAIN;
@@ -482,7 +440,6 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
     struct cluster_state *before, *after;
     rig.often_flush = true;
     rig_start_quorum(&rig, 77, 3);
-    switch_on();
     cluster_state_encode(&bytes, rig.state);
     assert_int_equal(cluster_state_decode(buffer_slice(&bytes), &before), 0);
     struct client *c = client_in_quorum(&rig, 1);
@@ -524,17 +481,15 @@ static void test_forgotten_flush_brings_nothing_back(void **state)
     rig.often_flush = false;
 }
 
-/* The client disconnects after FLUSHDB has switched the feature on. The flush still happens. */
+/* The client disconnects before the cluster log has answered. The flush still happens. */
 static void test_flush_without_client(void **state)
 {
     rig_start_quorum(&rig, 78, 3);
-    allow_stamps();
     struct client *c = client_in_quorum(&rig, 1);
     uint32_t before = incarnation();
     client_expect(c, "SET a 1", "+OK\r\n");
     client_send(c, "FLUSHDB\r\n", 9);
-    for (unsigned n = 0; n < 1000 && !stamps_on(); n++)
-        rig_run(&rig, 100);
+    rig_run(&rig, 100);
     assert_int_equal(incarnation(), before);
     client_free(c);
     rig_run(&rig, 1000000);
@@ -553,7 +508,6 @@ static void on_held(struct group_hold *h, int st)
 static void test_moves_are_no_backup(void **state)
 {
     rig_start_quorum(&rig, 72, 3);
-    switch_on();
     struct client *c = client_in_quorum(&rig, 1);
     client_expect(c, "MSET a 1 b 1 c 1 d 1 e 1 f 1", "+OK\r\n");
     rig_run(&rig, 1000000);

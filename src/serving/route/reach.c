@@ -435,7 +435,6 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
         r = reach_create(f);
     cluster_view_unref(r->view);
     r->view = cluster_view_ref(view);
-    r->pubsub_view = NULL;
     r->clustered = clustered;
     if (!clustered) {
         f->layers = NULL;

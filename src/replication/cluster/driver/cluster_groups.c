@@ -119,28 +119,6 @@ static void conflicts(const struct shard *s, uint64_t *ret_keep_ms, uint64_t *re
     *ret_bytes_max = state != NULL ? cluster_setting(state, CLUSTER_SETTING_CONFLICT_MAX_BYTES) : 0;
 }
 
-static bool knows(const struct shard *s, uint64_t node, enum wire_feature feature)
-{
-    const struct cluster_state *state = state_of(s);
-    const struct cluster_member *m = state != NULL ? cluster_state_member(state, node) : NULL;
-    return m != NULL && (m->features >> feature & 1);
-}
-
-static bool compares(const struct shard *s, uint64_t node)
-{
-    return knows(s, node, WIRE_FEATURE_QUORUM_SCRUB);
-}
-
-static bool knows_auto(const struct shard *s, uint64_t node)
-{
-    return knows(s, node, WIRE_FEATURE_AUTO_TRANSFER);
-}
-
-static bool pulses(const struct shard *s, uint64_t node)
-{
-    return knows(s, node, WIRE_FEATURE_PULSE);
-}
-
 /* The only test of a peer's build. A member that was down when a bit was switched on lacks the mark
  * in its directory, so an older build may have been started there. Gossip counts only if it is of
  * the linked process. Until then the link's version shows a build that is not older than this one.
@@ -183,9 +161,6 @@ const struct groups_cluster cluster_of_groups = {
     .flushed = flushed,
     .outlived = outlived,
     .conflicts = conflicts,
-    .compares = compares,
-    .knows_auto = knows_auto,
-    .pulses = pulses,
     .fit = fit,
     .tell_backlog = cluster_heal_tell_backlog,
     .hands_over = cluster_heal_hands_over,

@@ -1,7 +1,6 @@
 /* KEYSPACE, standalone and in a fake cluster with fake key counts. Also covers quorum keyspaces in
  * the output of CLUSTER commands, and consistency levels. */
 #include "handlers/fake_relay.h"
-#include "wire/version.h"
 
 #define NO_READS "$4\r\nhits\r\n:0\r\n$6\r\nmisses\r\n:0\r\n$11\r\nhit_percent\r\n$-1\r\n"
 
@@ -51,11 +50,9 @@ static void test_keyspaces(void **state)
     expect_in("CLIENT INFO", " db=7 ");
 }
 
-/* Makes all three members support all features. */
 static void allow_quorum(void)
 {
     node->group->relay = &part_ops;
-    fake_features(wire_versions.features);
 }
 
 /* A cluster setting forbids new quorum keyspaces. Existing ones stay. */
@@ -130,16 +127,6 @@ static void test_quorum_keyspaces(void **state)
                 "$8\r\nreplicas\r\n:3\r\n$4\r\nread\r\n:1\r\n$5\r\nwrite\r\n:1\r\n"
                 "$3\r\nttl\r\n:9\r\n*2\r\n$1\r\n0\r\n$1\r\nq\r\n-ERR syntax error\r\n");
     fake_expect(client, "KEYSPACE DROP q\r\nKEYSPACE LIST\r\n", "+OK\r\n*1\r\n$1\r\n0\r\n");
-}
-
-/* Quorum keyspaces are refused while a member's build lacks them. */
-static void test_quorum_with_older_member(void **state)
-{
-    allow_quorum();
-    fake_features(wire_versions.features & ~(UINT64_C(1) << WIRE_FEATURE_QUORUM));
-    fake_expect(client, "KEYSPACE CREATE q MODE quorum\r\nKEYSPACE LIST\r\n",
-                "-ERR node n1 does not know feature 12: upgrade it first\r\n*1\r\n$1\r\n0\r\n");
-    expect_in("CLUSTER STATUS", "$8\r\nfeatures\r\n*0\r\n"); /* no other feature was enabled */
 }
 
 /* A quorum keyspace's partitions are placed, and are not reported as leaderless. */
@@ -350,7 +337,6 @@ int main(void)
         THREE(test_quorum_forbidden),
         THREE(test_quorum_owned),
         THREE(test_quorum_keyspaces),
-        THREE(test_quorum_with_older_member),
         THREE(test_quorum_has_no_leaders),
         THREE(test_quorum_lags),
         THREE(test_quorum_clock_behind),
