@@ -29,6 +29,7 @@
 #include "net/thread.h"
 #include "run/cluster/server_cluster.h"
 #include "run/server_private.h"
+#include "run/shard/conn_admit.h"
 #include "run/shard/stand_in.h"
 
 #define STILL_MS       800 /* a shard's thread is stalled after this long without a turn */

@@ -15,7 +15,6 @@
  *   limits, idle timeout). Closed after its output is sent: the end of input, QUIT, errors. */
 #pragma once
 
-#include <netinet/in.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -24,7 +23,6 @@
 
 struct conn;
 struct shard_thread;
-struct shard_thread_shared;
 
 struct conn_set {
     struct list_head all;      /* the next to be ticked first */
@@ -51,26 +49,7 @@ struct conn_talk {
 
 /* A connection that was accepted; fd is closed on failure. talk NULL: nobody has spoken with it. */
 void conn_accept(struct shard_thread *thread, int fd, const struct conn_talk *talk);
-/* Whether who connected may talk to this node (protected-mode); else it is told, and fd is closed.
- * From any thread, for who answers in a shard's thread's place. */
-bool conn_welcome(const struct shard_thread_shared *shared, int fd, bool *ret_is_unix);
 
-/* --- shared with the etcd port's connections --- */
-
-#define CONN_ADDRESS_MAX 112 /* the longest is a Unix socket's path with ":0" */
-
-struct conn_ends {
-    char peer[CONN_ADDRESS_MAX], local[CONN_ADDRESS_MAX];
-    bool is_local; /* the peer is on this machine's loopback, or: */
-    bool is_unix;
-};
-
-bool conn_ends_of(int fd, struct conn_ends *ret_ends); /* false: the peer is gone already */
-bool conn_is_denied(const struct shard_thread *thread,
-                    const struct conn_ends *ends); /* by protected mode */
-/* Counts an accepted client, and sets its socket's options. false: there are max-clients. */
-bool conn_count_in(struct shard_thread *thread, int fd);
-void conn_count_out(struct shard_thread *thread);
 bool conn_output_is_over(const struct shard_thread *thread); /* client-output-memory */
 
 /* --- all connections of a thread --- */

@@ -15,6 +15,7 @@
 #include "net/os.h"
 #include "net/peer_address.h"
 #include "net/peers.h"
+#include "run/shard/conn_admit.h"
 #include "run/shard/shard_thread.h"
 #include "tls/tls.h"
 
