@@ -81,7 +81,7 @@ void conn_close(struct conn *c)
     list_remove(&c->output_link);
     list_remove(&c->push_link);
     list_remove(&c->held_link);
-    list_remove(&c->awaited.link);
+    list_remove(&c->awaited_link);
     count_output(c, 0);
     if (sever_remove(&c->thread->sockets, &c->sever))
         metrics_add(&c->thread->metrics->stranded_disconnections, 1);
@@ -180,7 +180,7 @@ static bool host_has_room(void *host)
     if (!conn_output_is_over(c->thread))
         return true;
     push(&c->thread->conns.held, &c->held_link);
-    c->thread->conns.may_evict |= c->stalled;
+    c->thread->conns.may_evict |= c->reader.stalled;
     return false;
 }
 
@@ -215,7 +215,7 @@ static const struct session_host_ops host_ops = {
 static void await_reader(struct conn *c)
 {
     if (!c->socket.closing)
-        push(&c->thread->conns.awaited, &c->awaited.link);
+        push(&c->thread->conns.awaited, &c->awaited_link);
 }
 
 static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_len)
@@ -225,7 +225,7 @@ static void on_space(struct loop_socket *socket, void **ret_data, size_t *ret_le
     if (unlikely(c->lingers && c->finishing)) {
         *ret_data = discarded;
         *ret_len = sizeof(discarded);
-    } else if (unlikely(c->awaited.receives)) {
+    } else if (unlikely(c->reader.receives)) {
         backlog_space(c->session, ret_data, ret_len);
     } else {
         session_space(c->session, ret_data, ret_len);
@@ -279,9 +279,9 @@ static void on_received(struct loop_socket *socket, ssize_t result)
         metrics_add(&c->thread->metrics->net_input_bytes, (uint64_t)result);
         metrics_add(&c->thread->metrics->socket_reads, 1);
     }
-    if (unlikely(c->awaited.receives)) {
+    if (unlikely(c->reader.receives)) {
         backlog_received(c->session, (size_t)result);
-        c->awaited.received_us = loop_now(c->thread->loop).mono_us;
+        c->reader.received_us = loop_now(c->thread->loop).mono_us;
         conn_readers_receive(c);
         return;
     }
@@ -315,7 +315,7 @@ static void conn_run(struct conn *c)
         } else if (unlikely(backlog_feed(c->session))) {
             conn_make_runnable(c);
         } else {
-            c->awaited.receives = false;
+            c->reader.receives = false;
             loop_receive(c->thread->loop, &c->socket);
         }
         break;
@@ -399,7 +399,7 @@ static void on_sent(struct loop_socket *socket, ssize_t result)
         conn_close(c);
         return;
     }
-    c->awaited.deaf = false;
+    c->reader.deaf = false;
     session_output_done(c->session, (size_t)result);
     metrics_add(&c->thread->metrics->net_output_bytes, (uint64_t)result);
     metrics_add(&c->thread->metrics->socket_writes, 1);
@@ -488,7 +488,7 @@ void conn_accept(struct shard_thread *t, int fd, const struct conn_talk *talk)
     list_node_init(&c->output_link);
     list_node_init(&c->push_link);
     list_node_init(&c->held_link);
-    list_node_init(&c->awaited.link);
+    list_node_init(&c->awaited_link);
     c->thread = t;
     c->is_unix = ends.is_unix;
     c->input_us = arrival_us(t);
@@ -576,7 +576,7 @@ void conn_drain_all(struct shard_thread *t)
             continue;
         if (c->socket.receiving) {
             loop_receive_cancel(&c->socket);
-            c->finishing |= !c->awaited.receives;
+            c->finishing |= !c->reader.receives;
         }
         want_flush(c);
     }

@@ -2,8 +2,8 @@
  *
  * - Input is read only when the session asks for some, straight into its buffer: a client that
  *   sends faster than it is served waits in the socket.
- * - The exception is a client that reads nothing while its session waits for it to. Its input goes
- *   to the session's backlog (command/backlog.h). Without room there it is closed after 30 s.
+ * - The exception is a client that reads nothing while its session waits for it to
+ *   (run/shard/conn_readers.h).
  * - Output leaves at the end of a turn, one writev a connection, and only what the session
  *   releases: replies that wait for a sync stay.
  * - Messages that clients are subscribed to leave to PUSHES_A_TURN of them a turn: those that come
@@ -11,8 +11,8 @@
  * - A session runs in turns with the others: conn_run_all() gives each one share.
  * - While the replies of all clients exceed client-output-memory, a session with output runs no
  *   further command. Clients that have stopped reading are closed until the replies fit.
- * - Closed at once: a broken socket, and when the session says so (CLIENT KILL, output buffer
- *   limits, idle timeout). Closed after its output is sent: the end of input, QUIT, errors. */
+ *
+ * src/runtime/README.md lists the reasons for closing a connection. */
 #pragma once
 
 #include <stdbool.h>

@@ -10,21 +10,12 @@
 
 #define CONN_PIECES 16 /* of one writev */
 
-struct awaited { /* a client that has to read before its session goes on */
-    struct list_node link;
-    uint64_t taken, taken_us; /* bytes that it had read at the last tick, and since when */
-    uint64_t received_us;     /* when its backlog last grew */
-    bool deaf;                /* it has read nothing for a tick or more */
-    bool sends;               /* it is deaf, and more of its input has come or waits */
-    bool receives;            /* the receive under way is for the backlog */
-};
-
 struct conn {
     struct loop_socket socket;
     struct sever_socket sever;
     struct shard_thread *thread;
     struct session *session;
-    struct list_node link, run_link, output_link, push_link, held_link;
+    struct list_node link, run_link, output_link, push_link, held_link, awaited_link;
     bool finishing;   /* close when all replies are sent */
     bool killed;      /* close at once */
     bool output_full; /* the session waits for output to drain */
@@ -34,13 +25,11 @@ struct conn {
      * the connection, which loses replies. So its input is discarded once it is finishing, until
      * the client closes too, or has had time to read. */
     bool lingers;
-    uint64_t ended_us;        /* if it lingers: when its last reply left; 0: not yet */
-    uint64_t input_us;        /* if is_unix: when its last bytes arrived */
-    uint64_t output_bytes;    /* as counted in the metric client_output_bytes */
-    bool room_made;           /* it was held back, and its session has not been told of the room */
-    bool stalled;             /* the client has stopped reading */
-    uint64_t taken, taken_us; /* bytes that it had read, and since when; 0: not watched */
-    struct awaited awaited;
+    uint64_t ended_us;     /* if it lingers: when its last reply left; 0: not yet */
+    uint64_t input_us;     /* if is_unix: when its last bytes arrived */
+    uint64_t output_bytes; /* as counted in the metric client_output_bytes */
+    bool room_made;        /* it was held back, and its session has not been told of the room */
+    struct conn_reader reader;
     struct iovec iov[CONN_PIECES];
 };
 

@@ -14,7 +14,8 @@
 #define PARTS_SHARE         4 /* replies on their way between shards get a fourth of the limit on top */
 #define EARLY_BACKLOG_BYTES (1u << 20) /* until STALL_US: the client may only be a slow reader */
 
-/* client-output-memory */
+/* --- client-output-memory --- */
+
 static uint64_t output_max(const struct shard_thread *t)
 {
     const struct settings *s = __atomic_load_n(&t->shared->node->settings, __ATOMIC_ACQUIRE);
@@ -42,25 +43,7 @@ void conn_readers_share(struct shard_thread *t)
     front_share_output(t->front, output_max(t) / PARTS_SHARE / t->shared->count / (clients + 1));
 }
 
-static bool waits_for_reader(const struct conn *c)
-{
-    return c->output_full || c->finishing || backlog_awaits_reader(c->session);
-}
-
-static uint64_t deaf_us(const struct conn *c)
-{
-    return c->awaited.deaf ? loop_now(c->thread->loop).mono_us - c->awaited.taken_us : 0;
-}
-
-void conn_readers_receive(struct conn *c)
-{
-    if (!c->awaited.deaf || c->socket.receiving || c->thread->conns.draining ||
-        !waits_for_reader(c) || !backlog_has_room(c->session) ||
-        (deaf_us(c) < STALL_US && backlog_bytes(c->session) >= EARLY_BACKLOG_BYTES))
-        return;
-    c->awaited.receives = true;
-    loop_receive(c->thread->loop, &c->socket);
-}
+/* --- when the client last read --- */
 
 /* The kernel's queue shows a slow reader's progress long before the socket takes more. */
 uint64_t conn_readers_taken_bytes(const struct conn *c)
@@ -71,51 +54,69 @@ uint64_t conn_readers_taken_bytes(const struct conn *c)
     return session_output_sent(c->session) - (uint64_t)queued;
 }
 
-static void set_stalled(struct conn *c, bool stalled)
+static uint64_t now_us(const struct conn *c)
 {
-    if (stalled == c->stalled)
-        return;
-    c->stalled = stalled;
-    session_stalled(c->session, stalled);
-    if (stalled) { /* it may be sending a long pipeline, and the budget holds it back no longer */
-        c->room_made = true;
-        conn_make_runnable(c);
-    }
+    return loop_now(c->thread->loop).mono_us;
 }
 
-/* Notes whether the client has taken nothing for STALL_US. */
-void conn_readers_check(struct conn *c)
+/* A client with no send under way has nothing to answer for, and counts as reading. */
+static void note_reading(struct conn *c)
 {
-    if (c->output_bytes == 0 || !c->socket.sending) {
-        c->taken_us = 0;
-        set_stalled(c, false);
+    struct conn_reader *r = &c->reader;
+    uint64_t taken = conn_readers_taken_bytes(c);
+    if (c->socket.sending && r->taken_us != 0 && taken == r->taken)
         return;
-    }
-    uint64_t taken = conn_readers_taken_bytes(c), now_us = loop_now(c->thread->loop).mono_us;
-    if (c->taken_us == 0 || taken != c->taken) {
-        c->taken = taken;
-        c->taken_us = now_us;
-    }
-    set_stalled(c, now_us - c->taken_us >= STALL_US);
+    r->taken = taken;
+    r->taken_us = now_us(c);
 }
 
-/* Notes whether the client reads, and whether it sends. */
-static void look_at_awaited(struct conn *c)
+/* For how long a watched client has read nothing. */
+static uint64_t unread_us(const struct conn *c)
 {
-    struct awaited *a = &c->awaited;
-    uint64_t taken = conn_readers_taken_bytes(c), now_us = loop_now(c->thread->loop).mono_us;
-    a->deaf = c->socket.sending && a->taken_us != 0 && taken == a->taken;
-    if (!a->deaf) {
-        a->taken = taken;
-        a->taken_us = now_us;
-    }
-    a->sends = a->deaf && (now_us - a->received_us < STALL_US ||
+    return now_us(c) - c->reader.taken_us;
+}
+
+/* --- deaf clients --- */
+
+static bool waits_for_reader(const struct conn *c)
+{
+    return c->output_full || c->finishing || backlog_awaits_reader(c->session);
+}
+
+/* Only the time in which the session has waited for the client counts. */
+static uint64_t deaf_us(const struct conn *c)
+{
+    if (!c->reader.deaf)
+        return 0;
+    return c->reader.taken_us > c->reader.awaited_us ? unread_us(c)
+                                                     : now_us(c) - c->reader.awaited_us;
+}
+
+void conn_readers_receive(struct conn *c)
+{
+    if (!c->reader.deaf || c->socket.receiving || c->thread->conns.draining ||
+        !waits_for_reader(c) || !backlog_has_room(c->session) ||
+        (deaf_us(c) < STALL_US && backlog_bytes(c->session) >= EARLY_BACKLOG_BYTES))
+        return;
+    c->reader.receives = true;
+    loop_receive(c->thread->loop, &c->socket);
+}
+
+/* Decides whether the client is deaf, and whether it sends. */
+static void check_awaited(struct conn *c)
+{
+    struct conn_reader *r = &c->reader;
+    note_reading(c);
+    r->deaf = r->awaited_us != 0 && unread_us(c) > 0;
+    if (r->awaited_us == 0)
+        r->awaited_us = now_us(c);
+    r->sends = r->deaf && (now_us(c) - r->received_us < STALL_US ||
                            (!c->socket.ended && conn_unread_bytes(&c->socket) > 0));
-    if (!a->sends)
+    if (!r->sends)
         backlog_yield(c->session);
     if (!c->socket.sending && !waits_for_reader(c)) {
-        list_remove(&a->link);
-        a->taken_us = 0;
+        list_remove(&c->awaited_link);
+        r->awaited_us = r->taken_us = 0;
     }
 }
 
@@ -125,8 +126,8 @@ void conn_readers_tick(struct shard_thread *t)
 {
     struct conn *worst = NULL;
     list_foreach_safe (node, spare, &t->conns.awaited) {
-        struct conn *c = list_entry(node, struct conn, awaited.link);
-        look_at_awaited(c);
+        struct conn *c = list_entry(node, struct conn, awaited_link);
+        check_awaited(c);
         conn_readers_receive(c);
         if (deaf_us(c) >= CONN_DEAF_US_MAX && waits_for_reader(c) &&
             !backlog_has_room(c->session) && !c->socket.ended &&
@@ -140,13 +141,40 @@ void conn_readers_tick(struct shard_thread *t)
     }
 }
 
+/* --- stalled clients --- */
+
+void conn_readers_check(struct conn *c)
+{
+    bool watched = c->output_bytes > 0 && c->socket.sending;
+    if (watched)
+        note_reading(c);
+    else if (c->reader.awaited_us == 0) /* else each tick keeps the record */
+        c->reader.taken_us = 0;
+    bool stalled = watched && unread_us(c) >= STALL_US;
+    if (stalled == c->reader.stalled)
+        return;
+    c->reader.stalled = stalled;
+    session_stalled(c->session, stalled);
+    if (stalled) { /* it may be sending a long pipeline, and the budget holds it back no longer */
+        c->room_made = true;
+        conn_make_runnable(c);
+    }
+}
+
+/* The verdict may be a second old, and the client may have read since. */
+static bool is_still_stalled(const struct conn *c)
+{
+    return c->reader.stalled && c->reader.taken_us != 0 && unread_us(c) >= STALL_US &&
+           conn_readers_taken_bytes(c) == c->reader.taken;
+}
+
 /* Whether a client may be closed for client-output-memory. One that still sends its pipeline will
  * read afterwards, so it is spared until the replies exceed the limit by half. */
 static bool has_stopped(const struct conn *c)
 {
-    if (!c->stalled || conn_readers_taken_bytes(c) != c->taken)
+    if (!is_still_stalled(c))
         return false;
-    return !c->awaited.sends || deaf_us(c) >= CONN_DEAF_US_MAX ||
+    return !c->reader.sends || deaf_us(c) >= CONN_DEAF_US_MAX ||
            output_sum(c->thread) / 3 * 2 > output_max(c->thread);
 }
 
@@ -176,8 +204,7 @@ static struct conn *greediest(const struct shard_thread *t)
     if (subscribed > output_max(t) / t->shared->count)
         return subscriber;
     /* Ticks notice clients one by one: a far greedier one may be about to be noticed. */
-    bool early = stalled != NULL && most < most_of_all / 2 &&
-                 loop_now(t->loop).mono_us - stalled->taken_us < STALL_LONG_US;
+    bool early = stalled != NULL && most < most_of_all / 2 && unread_us(stalled) < STALL_LONG_US;
     return early ? NULL : stalled;
 }
 
@@ -198,8 +225,7 @@ static struct conn *paused_for_long(const struct shard_thread *t)
 {
     list_foreach (node, &t->conns.held) {
         struct conn *c = list_entry(node, struct conn, held_link);
-        if (loop_now(t->loop).mono_us - c->taken_us >= STALL_LONG_US &&
-            session_may_evict(c->session) && has_stopped(c))
+        if (unread_us(c) >= STALL_LONG_US && session_may_evict(c->session) && has_stopped(c))
             return c;
     }
     return NULL;

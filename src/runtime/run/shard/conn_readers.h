@@ -14,6 +14,15 @@
 struct conn;
 struct shard_thread;
 
+struct conn_reader {          /* of a connection; all zero at first */
+    uint64_t taken, taken_us; /* bytes that the client has read, and since when; 0: not watched */
+    uint64_t awaited_us;      /* the first tick at which its session waited for it; 0: none */
+    uint64_t received_us;     /* when its backlog last grew */
+    bool stalled, deaf;       /* the last verdicts, which follow from taken_us */
+    bool sends;               /* it is deaf, and more of its input has come or waits */
+    bool receives;            /* the receive under way is for the backlog */
+};
+
 /* Bytes of replies that have left the kernel's queue. */
 uint64_t conn_readers_taken_bytes(const struct conn *c);
 /* Receives into the backlog, if the client is deaf and there is room. */
