@@ -52,9 +52,8 @@ dev-cluster: build ## the same three nodes in the background; returns when they 
 	@echo
 	@TORC_BUILD=$(BUILD) tools/cluster dev $(ARGS)
 
-.PHONY: stop-cluster cluster-down
+.PHONY: stop-cluster
 stop-cluster: ## ends the three nodes, and keeps their data
-stop-cluster cluster-down:
 	@tools/cluster down
 
 .PHONY: run-one
