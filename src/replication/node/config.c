@@ -90,7 +90,6 @@ void settings_unref(struct settings *s)
     buffer_free(&s->notes.ignored);
     buffer_free(&s->notes.users);
     buffer_free(&s->notes.unless_joins);
-    buffer_free(&s->notes.socket_error);
     free(s->notes.redis_dump);
     free(s->file);
     free(s);

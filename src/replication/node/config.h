@@ -96,9 +96,7 @@ struct config_notes {
     struct buffer users; /* of each line `user ...`: "FILE:LINE" and the line, with terminators */
     struct buffer unless_joins; /* an error with a terminator, if the node has no `join` */
     char *redis_dump; /* where Redis keeps its snapshot; NULL: the file is not one of Redis */
-    struct buffer socket_error; /* with a terminator: a directive of the Unix socket is malformed */
-    bool no_tcp;                /* port 0 means no port, neither for clients nor for other nodes */
-    bool socket_optional;       /* the server also starts if it can't open the Unix socket */
+    bool no_tcp;      /* port 0 means no port, neither for clients nor for other nodes */
 };
 
 struct settings {

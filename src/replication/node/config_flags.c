@@ -304,8 +304,7 @@ static int parse_flag(struct redis_flags *redis, struct settings *s, struct argu
     /* After a redis.conf, --appendonly and --io-threads are ignored as they are in that file. */
     bool idle = config_redis_is_idle(flag->name) &&
                 (index < 0 || index == CONFIG_INDEX_save || s->notes.redis_dump != NULL);
-    bool lenient = config_redis_is_of_socket(index) && s->notes.redis_dump != NULL;
-    if (index >= 0 && !idle && !lenient) {
+    if (index >= 0 && !idle) {
         int st = parse_setting(redis, s, a, flag, index, error);
         if (index == CONFIG_INDEX_persistence &&
             (s->persistence || !glob_match(slice_str("*appendonly"), flag->name, true)))

@@ -185,27 +185,19 @@ static int check_no_tcp(const struct settings *s, char error[CONFIG_ERROR_BYTES]
     return ST_INVALID;
 }
 
-/* Released builds start with a redis.conf that has a port, whatever it says about the Unix socket.
- * After such a file they also take --port 0 for any free port. */
+/* Port 0 means no port beside a Unix socket, and in a redis.conf. Otherwise the system chooses one.
+ */
 static int settle_socket(struct settings *s, char error[CONFIG_ERROR_BYTES])
 {
     struct config_notes *n = &s->notes;
-    bool of_redis = n->redis_dump != NULL, named = s->unixsocket[0] != '\0';
-    n->no_tcp =
-        s->port == 0 && (of_redis ? n->no_tcp && s->source[CONFIG_INDEX_port] == FROM_FILE : named);
-    n->socket_optional =
-        of_redis && !n->no_tcp && s->source[CONFIG_INDEX_unixsocket] != FROM_ENVIRONMENT;
-    const char *why_not = (const char *)n->socket_error.data;
-    if (why_not != NULL && !n->socket_optional) {
-        config_error(error, "%s", why_not);
-        return ST_INVALID;
-    }
-    if (named && n->socket_optional && s->tls == TLS_REQUIRED &&
-        s->tls_auth_clients == TLS_AUTH_YES)
-        why_not = "clients need a certificate, and the socket would admit them without one. To "
-                  "allow that, give the path in TORC_UNIXSOCKET";
-    if (why_not != NULL) {
-        config_warn(s, "unixsocket is ignored: %s", why_not);
+    bool named = s->unixsocket[0] != '\0';
+    n->no_tcp = s->port == 0 && (named || (n->no_tcp && s->source[CONFIG_INDEX_port] == FROM_FILE));
+    /* A line that came along in a redis.conf must not open a way around client certificates. */
+    if (named && n->redis_dump != NULL && !n->no_tcp &&
+        s->source[CONFIG_INDEX_unixsocket] != FROM_ENVIRONMENT && s->tls == TLS_REQUIRED &&
+        s->tls_auth_clients == TLS_AUTH_YES) {
+        config_warn(s, "unixsocket is ignored: clients need a certificate, and the socket would "
+                       "admit them without one. To allow that, give the path in TORC_UNIXSOCKET");
         s->unixsocket[0] = '\0';
     }
     if (n->no_tcp && s->source[CONFIG_INDEX_peer_port] != FROM_DEFAULT)

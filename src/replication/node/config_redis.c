@@ -321,7 +321,7 @@ static void nearest_value(int index, struct slice value, struct buffer *out)
     }
 }
 
-static int apply_line(struct config_redis *r, struct settings *s, const char *where,
+int config_redis_line(struct config_redis *r, struct settings *s, const char *where,
                       const struct slice *words, unsigned count, int *ret_index,
                       char error[CONFIG_ERROR_BYTES])
 {
@@ -391,23 +391,6 @@ static int apply_line(struct config_redis *r, struct settings *s, const char *wh
         where = named;
     }
     return set_words(r, s, where, (unsigned)index, words + 1, count - 1, error);
-}
-
-bool config_redis_is_of_socket(int index)
-{
-    return index == CONFIG_INDEX_unixsocket || index == CONFIG_INDEX_unixsocketperm;
-}
-
-int config_redis_line(struct config_redis *r, struct settings *s, const char *where,
-                      const struct slice *words, unsigned count, int *ret_index,
-                      char error[CONFIG_ERROR_BYTES])
-{
-    int st = apply_line(r, s, where, words, count, ret_index, error);
-    if (st == 0 || !config_redis_is_of_socket(config_find(words[0])))
-        return st;
-    if (s->notes.socket_error.len == 0)
-        buffer_append(&s->notes.socket_error, error, strlen(error) + 1);
-    return 0;
 }
 
 /* --- after the last line --- */

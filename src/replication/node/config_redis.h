@@ -35,8 +35,6 @@ int config_redis_end(struct config_redis *r, struct settings *s, const char *pat
 /* Applies tls-port, and refuses what TLS can't do. For flags, in place of config_redis_end(). */
 int config_redis_end_tls(const struct config_redis *r, struct settings *s,
                          char error[CONFIG_ERROR_BYTES]);
-/* Whether it is a setting of the Unix socket. A bad line of one goes to the settings' notes. */
-bool config_redis_is_of_socket(int index);
 /* Whether the setting's value may be several words. */
 bool config_redis_takes_words(int index);
 /* Keeps a line `user ...` in the settings' notes. */

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/logger.h"
 #include "base/status.h"
 #include "net/socket_file.h"
 #include "run/server_private.h"
@@ -27,14 +26,9 @@ static int listen_on_port(struct server *server, char error[CONFIG_ERROR_BYTES])
 
 static int listen_on_socket(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
-    struct settings *s = server->settings;
+    const struct settings *s = server->settings;
     mode_t mode = (mode_t)strtoul(s->unixsocketperm, NULL, 8);
     int st = socket_file_open(s->unixsocket, mode, (int)s->tcp_backlog, &server->socket, error);
-    if (st < 0 && s->notes.socket_optional) {
-        log_event(LOG_WARNING, "setting_doubtful", "text=unixsocket is ignored: %s", error);
-        s->unixsocket[0] = '\0'; /* what CONFIG GET shows */
-        return 0;
-    }
     for (unsigned i = 0; st == 0 && i < server->shared.count; i++) {
         int fd = socket_file_dup(server->socket);
         st = fd < 0 ? fd : shard_thread_listen(server->shared.threads[i], fd, true);

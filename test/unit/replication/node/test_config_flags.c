@@ -154,22 +154,22 @@ static void test_when_port_0_opens_no_port(void **state)
 {
     static const struct {
         const char *line;
-        bool no_tcp, socket_optional;
+        bool no_tcp;
     } rows[] = {
-        {"--port|0", false, false},
-        {"--unixsocket|/s", false, false},
-        {"--port|0|--unixsocket|/s", true, false},
-        {"-c|port = 0\nunixsocket = /s", true, false},
-        {"-c|port 0\nunixsocket /s", true, false},
-        {"-c|port 0|--unixsocket|/s", true, false},
-        {"-c|port 0\nunixsocket /s|--port|1", false, true},
-        {"-c|unixsocket /s|--port|0", false, true},
-        {"-c|unixsocket /s\nport = 0", false, true},
+        {"--port|0", false},
+        {"--unixsocket|/s", false},
+        {"--port|0|--unixsocket|/s", true},
+        {"-c|port = 0\nunixsocket = /s", true},
+        {"-c|port 0\nunixsocket /s", true},
+        {"-c|port 0|--unixsocket|/s", true},
+        {"-c|port 0\nunixsocket /s|--port|1", false},
+        {"-c|port 0|--port|0", false},
+        {"-c|unixsocket /s|--port|0", true},
+        {"-c|unixsocket /s\nport = 0", true},
     };
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         struct settings *s = load(rows[i].line);
-        if (s == NULL || s->notes.no_tcp != rows[i].no_tcp ||
-            s->notes.socket_optional != rows[i].socket_optional)
+        if (s == NULL || s->notes.no_tcp != rows[i].no_tcp)
             fail_msg("%s", rows[i].line);
         settings_unref(s);
     }
@@ -179,11 +179,9 @@ static void test_socket_of_a_redis_conf_with_a_port(void **state)
 {
     expect("-c|bind ::1\nunixsocket s\nunixsocketperm 0770\ndir /d", "unixsocket", "/d/s", NULL);
     expect("-c|bind ::1\ndir /d|--unixsocket|s", "unixsocket", "s", NULL);
-    expect("-c|bind ::1\nunixsocket /s|--unixsocket", "unixsocket", "", NULL);
-    expect("-c|unixsocket /s # comment", "unixsocket", "", "takes one value");
-    expect("-c|unixsocket /s\nunixsocketperm 999", "unixsocket", "", "octal");
-    expect("-c|unixsocket /s|--unixsocketperm", "unixsocket", "", "octal");
-    expect("-c|port 1|--unixsocket|/s|/t", "unixsocket", "", "takes one value");
+    assert_null(load("-c|unixsocket /s # comment"));
+    assert_null(load("-c|unixsocket /s\nunixsocketperm 999"));
+    assert_null(load("-c|unixsocket /s|--unixsocketperm"));
     expect("-c|unixsocket /s\nunixsocketgroup web", "unixsocket", "/s", "setgid");
 }
 
