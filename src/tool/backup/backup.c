@@ -79,8 +79,7 @@ static int follow(struct asked *a, struct failure *failure, bool *ret_new)
     return st;
 }
 
-/* Suggests --partial at once if partitions are down. An older server suggests it only after it has
- * waited a minute for them. */
+/* Suggests --partial at once if partitions are down. */
 static void advise_partial(struct client *client)
 {
     struct failure ignored; /* only the advice is lost */

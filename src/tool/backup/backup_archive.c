@@ -215,7 +215,7 @@ static int on_whole(void *ctx, unsigned layer, unsigned partition, struct failur
         return 0;
     return failure_set(failure, ST_AGAIN,
                        "the nodes can't say what has changed since the last backup: they have just "
-                       "restarted, or run an older build.");
+                       "restarted.");
 }
 
 /* --- one point --- */

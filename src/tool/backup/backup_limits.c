@@ -52,10 +52,7 @@ int backup_limits_overfill(struct client *client, bool on, struct failure *failu
                               (const char *[]){"BACKUP", "REPORT", "OVERFILL", on ? "ON" : "OFF"});
     if (st < 0 || reply.type != RESP_REPLY_ERROR)
         return st;
-    return failure_set(failure, ST_DENIED, "%s",
-                       client_error_is(&reply, "ERR syntax error")
-                           ? "the server is too old to let a restore exceed a MAXSIZE"
-                           : (const char *)reply.data);
+    return failure_set(failure, ST_DENIED, "%s", (const char *)reply.data);
 }
 
 int backup_limits_check(struct client *client, const struct backup_load *load,

@@ -11,8 +11,8 @@ struct backup_nodes { /* empty when zeroed */
     unsigned next; /* the one to try first */
 };
 
-/* Asks the client's node, which is from `origin`. *ret_listed is false for a standalone node or an
- * older build; the list then stays as it was. */
+/* Asks the client's node, which is from `origin`. *ret_listed is false for a standalone node, or if
+ * the node refuses; the list then stays as it was. */
 int backup_nodes_learn(struct backup_nodes *n, struct client *client,
                        const struct backup_origin *origin, struct failure *failure,
                        bool *ret_listed);

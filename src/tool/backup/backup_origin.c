@@ -15,8 +15,7 @@ int backup_origin_get(struct client *client, struct failure *failure,
     struct resp_reply reply = {0};
     struct backup_origin o = {0};
     int st = client_call_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "CLUSTER"});
-    if (st == 0 && reply.type == RESP_REPLY_ERROR && !client_error_is(&reply, "ERR") &&
-        !client_error_is(&reply, "NOPERM")) /* tolerate older builds and missing rights */
+    if (st == 0 && reply.type == RESP_REPLY_ERROR && !client_error_is(&reply, "NOPERM"))
         st = backup_source_refused(&reply, failure);
     for (size_t i = 0; reply.type == RESP_REPLY_ARRAY && i < reply.count; i++) {
         struct slice id = resp_reply_text(&reply.items[i]);

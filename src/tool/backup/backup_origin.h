@@ -13,7 +13,7 @@
 
 #define BACKUP_FOLLOWS "follows/"
 
-struct backup_origin { /* all zero: unknown, as older builds don't report ids */
+struct backup_origin { /* all zero: unknown, as the user may not ask */
     struct buffer ids; /* the cluster's id, then its members'; BACKUP_ID_CHARS each */
 };
 

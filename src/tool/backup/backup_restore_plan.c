@@ -88,7 +88,7 @@ static int plan_collections(struct restore *r, size_t i, struct failure *failure
     const struct backup_trees_summary found = backup_trees_summary(p->trees);
     if (st < 0 || found.whole == 0)
         return st;
-    st = backup_target_check_collections(r->client, p->name, k->field_ttls, &p->kind, failure);
+    st = backup_target_check_collections(p->name, &p->kind, failure);
     const struct backup_item longest = {
         .form = BACKUP_NODE, .key = found.longest_key, .value.len = found.longest_bytes};
     return st == 0 ? backup_target_check(&r->target, p->name, false, &longest, failure) : st;

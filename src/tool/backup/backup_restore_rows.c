@@ -52,8 +52,6 @@ static void on_refused(void *ctx, const struct sink_mark *mark, struct slice err
     if (lane->refused[0] != '\0')
         return;
     quote_append(&key, slice_str(mark->key));
-    if (lane->batch.only_missing && slice_equal(error, slice_str("ERR syntax error")))
-        error = slice_str("a node is too old to restore collections with --missing. Upgrade it");
     struct slice words = error;
     if (!slice_is_word(slice_word(&words), "SIBLINGS"))
         snprintf(lane->refused, sizeof(lane->refused), "%.*s: %.*s", (int)key.len,

@@ -121,7 +121,6 @@ static void take_keyspaces(struct backup_source *s, const struct resp_reply *rep
     }
 }
 
-/* An older server sends no settings. */
 static bool take_settings(struct backup_manifest *m, const struct resp_reply *reply)
 {
     for (size_t i = 0; i < fields_count(reply, "settings"); i++) {
@@ -209,7 +208,7 @@ static int take_begin(struct backup_source *s, const struct resp_reply *reply,
     m->id = s->id = fields_int(reply, "id", 0);
     m->moment_ms = (uint64_t)fields_int(reply, "moment_ms", 0);
     m->still_us = (uint64_t)fields_int(reply, "still_us", 0);
-    m->partitions = s->partitions =
+    m->partitions = s->partitions = /* the second name comes with libraries */
         (unsigned)fields_int(reply, "partitions", fields_int(reply, "partition_count", 0));
     take_libraries(m, fields_get(reply, "libraries"));
     take_keyspaces(s, reply);
@@ -255,11 +254,6 @@ int backup_source_begin_with(struct client *client, struct backup_begin how,
         st = backup_source_refused(&reply, failure);
     if (st == 0 && fields_get(&reply, "retry") != NULL)
         st = failure_set(failure, ST_LOCKED, "%s", fields_text(&reply, "retry"));
-    if (st == ST_DENIED && how.partial &&
-        strstr(failure->text, "wrong number of arguments") != NULL)
-        failure_set(failure, st,
-                    "this node's build makes no partial backups: upgrade it, or name an upgraded "
-                    "one with -h.");
     if (st == 0)
         st = take_begin(s, &reply, client, failure);
     resp_reply_free(&reply);
@@ -377,7 +371,7 @@ static int take_page(struct backup_source *s, const struct ask *a, struct failur
     int st = connection_receive(a->image->node->used->connection, &why, &reply);
     if (st < 0)
         return lost(a, &why, failure);
-    if (a->since != 0 && reply.type != RESP_REPLY_ARRAY) { /* an older build knows no SINCE */
+    if (a->since != 0 && reply.type == RESP_REPLY_NIL) {
         s->unknown = true;
         st = ST_NOTFOUND;
     } else if (reply.type == RESP_REPLY_ERROR) {

@@ -14,7 +14,7 @@ int backup_source_begin(struct client *client, struct failure *failure,
 
 struct backup_begin {
     bool partial; /* omit partitions that are down; the manifest lists them */
-    bool once;    /* one attempt, instead of a minute of them; older builds refuse this */
+    bool once;    /* one attempt, instead of a minute of them */
 };
 /* Like backup_source_begin(). ST_LOCKED: the one attempt has failed, and another may succeed. The
  * failure's text is then the server's reason. */

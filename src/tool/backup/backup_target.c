@@ -178,31 +178,16 @@ void backup_target_compare(const struct backup_target *t, const struct backup_ke
             name, k->one_partition ? "1" : "ALL", there->one_partition ? "1" : "ALL");
 }
 
-int backup_target_check_collections(struct client *client, const char *name, bool field_ttls,
-                                    const struct backup_target_keyspace *there,
+int backup_target_check_collections(const char *name, const struct backup_target_keyspace *there,
                                     struct failure *failure)
 {
-    struct resp_reply reply;
-    if (there->write > 0)
-        return failure_set(failure, ST_UNSUPPORTED,
-                           "nothing was restored: keyspace %s is of MODE quorum here, and the "
-                           "backup has hashes, lists, sets, sorted sets or streams for it, which "
-                           "need a strong one. Name a new or strong keyspace with -n and --into.",
-                           name);
-    int st = retry_read_words(
-        client, failure, &reply, 3,
-        (const char *[]){"COMMAND", "INFO", field_ttls ? "HEXPIRE" : "RESTOREROWS"});
-    if (st < 0)
-        return st;
-    if (reply.type == RESP_REPLY_ARRAY && reply.count == 1 && reply.items[0].count == 0)
-        st = failure_set(failure, ST_UNSUPPORTED,
-                         "nothing was restored: the backup has %s for keyspace %s, and the server "
-                         "is too old for them. Upgrade it.",
-                         field_ttls ? "hashes with field TTLs"
-                                    : "hashes, lists, sets, sorted sets or streams",
-                         name);
-    resp_reply_free(&reply);
-    return st;
+    if (there->write == 0)
+        return 0;
+    return failure_set(failure, ST_UNSUPPORTED,
+                       "nothing was restored: keyspace %s is of MODE quorum here, and the "
+                       "backup has hashes, lists, sets, sorted sets or streams for it, which "
+                       "need a strong one. Name a new or strong keyspace with -n and --into.",
+                       name);
 }
 
 /* --- lengths --- */

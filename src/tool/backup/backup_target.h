@@ -43,9 +43,8 @@ void backup_target_compare(const struct backup_target *t, const struct backup_ke
                            const char *name, bool whole,
                            const struct backup_target_keyspace *there);
 
-/* ST_UNSUPPORTED: the server is too old for collections, or the keyspace has MODE quorum. */
-int backup_target_check_collections(struct client *client, const char *name, bool field_ttls,
-                                    const struct backup_target_keyspace *there,
+/* ST_UNSUPPORTED: the keyspace has MODE quorum, which takes no collections. */
+int backup_target_check_collections(const char *name, const struct backup_target_keyspace *there,
                                     struct failure *failure);
 
 /* Whether the server takes every row of these lengths with one SET. */

@@ -42,7 +42,7 @@ int backup_unfinished_begin(struct client *client, const struct backup_selection
                          (const char *[]){"BACKUP", "REPORT", "RESTORING", moment, id, "SOME"});
     if (st < 0)
         return st;
-    if (!s->replace && (client_error_is(&reply, "ERR") || client_error_is(&reply, "NOPERM")))
+    if (!s->replace && client_error_is(&reply, "NOPERM"))
         fprintf(stderr,
                 "torc: if this restore is interrupted, the server's status will not say so. It "
                 "refuses BACKUP REPORT RESTORING: %.*s\n",

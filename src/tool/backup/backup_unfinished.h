@@ -12,7 +12,7 @@ struct backup_unfinished {
 
 int backup_unfinished_get(struct client *client, struct failure *failure,
                           struct backup_unfinished *ret_unfinished);
-/* Only warns if the server is too old or the user lacks the right. *ret_recorded: a record was
+/* Only warns if the user lacks the right. *ret_recorded: a record was
  * made, which backup_unfinished_end() must remove. With --replace the record is required, and
  * blocks backups even if only one keyspace is selected. */
 int backup_unfinished_begin(struct client *client, const struct backup_selection *s,

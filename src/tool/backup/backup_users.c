@@ -13,20 +13,11 @@ static int refused(const struct resp_reply *reply, struct slice what, struct fai
                        (const char *)reply->data, client_advice(reply));
 }
 
-/* *ret_plain: the list came from ACL LIST, the fallback for older servers. That shows the setting
- * `password` as a password of `default`. */
-static int list_users(struct client *client, struct failure *failure, struct buffer *ret_users,
-                      bool *ret_plain)
+int backup_users_get(struct client *client, struct failure *failure, struct buffer *ret_users)
 {
     BUFFER_AUTO struct buffer users = {0};
     struct resp_reply reply = {0};
     int st = retry_read_words(client, failure, &reply, 2, (const char *[]){"BACKUP", "USERS"});
-    bool plain = st == 0 && reply.type == RESP_REPLY_ERROR && !retry_helps(&reply);
-    if (plain) {
-        resp_reply_free(&reply);
-        reply = (struct resp_reply){0};
-        st = retry_read_words(client, failure, &reply, 2, (const char *[]){"ACL", "LIST"});
-    }
     if (st == 0 && reply.type != RESP_REPLY_ARRAY)
         st = refused(&reply, slice_str("users can't be read"), failure);
     for (size_t i = 0; st == 0 && i < reply.count; i++) {
@@ -36,7 +27,6 @@ static int list_users(struct client *client, struct failure *failure, struct buf
     resp_reply_free(&reply);
     if (st == 0) {
         *ret_users = users;
-        *ret_plain = plain;
         users = (struct buffer){0};
     }
     return st;
@@ -70,20 +60,6 @@ static bool is_open(struct slice rules)
 {
     return slice_equal(cut(&rules, ' '), slice_str("on")) &&
            slice_equal(cut(&rules, ' '), slice_str("nopass"));
-}
-
-int backup_users_get(struct client *client, struct failure *failure, struct buffer *ret_users)
-{
-    static bool has_warned; /* an archive asks for each point */
-    bool plain;
-    int st = list_users(client, failure, ret_users, &plain);
-    if (st == 0 && plain && !has_warned && !is_open(rules_of_default(buffer_slice(ret_users)))) {
-        has_warned = true;
-        fprintf(stderr,
-                "torc: the server refuses BACKUP USERS, so its setting `password` may be in "
-                "the backup, as a password of user default.\n");
-    }
-    return st;
 }
 
 /* Appends only the login rules (on, off, passwords) if of_login, else only the other rules. */
@@ -131,10 +107,9 @@ static int put_default(struct client *client, struct slice rules, struct failure
 {
     BUFFER_AUTO struct buffer there = {0}, mixed = {0};
     const struct slice name = slice_str("default");
-    bool plain;
     if (!is_open(rules))
         return put_user(client, name, rules, failure);
-    int st = list_users(client, failure, &there, &plain);
+    int st = backup_users_get(client, failure, &there);
     if (st < 0)
         return st;
     struct slice own = rules_of_default(buffer_slice(&there));

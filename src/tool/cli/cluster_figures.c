@@ -93,16 +93,10 @@ static uint64_t count_keys(struct slice info)
 
 int cluster_figures_health(struct slice page, struct slice *ret_reason)
 {
-    /* Servers of before had words of their own for a node that stands alone. */
     static const struct {
         const char *word;
         int code;
-    } words[] = {{"well", CLI_OK}, /* older standalone servers */
-                 {"ok", CLI_OK},
-                 {"degraded", CLUSTER_EXIT_DEGRADED},
-                 {"flushing fails", CLUSTER_EXIT_DEGRADED},
-                 {"down", CLUSTER_EXIT_DOWN},
-                 {"loading", CLUSTER_EXIT_DOWN}};
+    } words[] = {{"ok", CLI_OK}, {"degraded", CLUSTER_EXIT_DEGRADED}, {"down", CLUSTER_EXIT_DOWN}};
     static const char name[] = "\nhealth ";
     const char *at = memmem(page.data, page.len, name, sizeof(name) - 1);
     *ret_reason = slice_make(NULL, 0);

@@ -30,12 +30,6 @@ void cluster_page_sort(struct resp_reply *status)
         qsort(members->items, members->count, sizeof(members->items[0]), compare_members);
 }
 
-/* Who is dead leads nothing; servers of before said whom they knew last. */
-int64_t cluster_page_leads(const struct resp_reply *member)
-{
-    return strcmp(fields_text(member, "reach"), "dead") == 0 ? 0 : fields_int(member, "leads", 0);
-}
-
 /* --- status --- */
 
 static void add_health(const struct resp_reply *status, struct status_lines *lines)
@@ -180,12 +174,12 @@ static bool add_member(struct table *t, const struct resp_reply *m, const struct
         layout_ago(&cell, fields_int(m, "heard_ms_ago", -1));
     table_cell(t, 5, &cell);
     table_number(t, 6, fields_int(m, "replicas", 0));
-    table_number(t, 7, cluster_page_leads(m));
+    table_number(t, 7, fields_int(m, "leads", 0));
     buffer_clear(&cell);
     layout_bytes(&cell, (uint64_t)fields_int(m, "bytes", 0));
     table_cell(t, 8, &cell);
     buffer_clear(&cell);
-    if (fields_int(m, "disk_used_bytes", -1) < 0) /* an older server does not say it */
+    if (fields_int(m, "disk_used_bytes", -1) < 0) /* the node has not reported it */
         buffer_append_str(&cell, "-");
     else
         layout_bytes(&cell, (uint64_t)fields_int(m, "disk_used_bytes", 0));
@@ -269,11 +263,11 @@ void cluster_page_seen_by(const struct resp_reply *status, struct buffer *out)
     buffer_append_str(out, " sees it");
 }
 
-/* Nothing where the server does not say it, or knows it only of the past. */
+/* Nothing at a node that is no member, which knows it only of the past. */
 static void add_may_fail(const struct resp_reply *status, struct status_lines *lines)
 {
     size_t count = fields_count(status, "may_fail"), all = fields_count(status, "members");
-    if (fields_get(status, "may_fail") == NULL || !is_member(status))
+    if (!is_member(status))
         return;
     struct buffer *out = status_lines_add(lines, "tolerates", STATUS_DETAIL);
     if (count == 0)
@@ -289,7 +283,7 @@ static void add_may_fail(const struct resp_reply *status, struct status_lines *l
     buffer_append_str(out, count > 0 && count < all ? ", but of no other node" : "");
 }
 
-/* A sentence of the server; older servers may lack it. */
+/* A sentence of the server, if it has one. */
 static void add_says(const struct resp_reply *of, const char *label, const char *field,
                      struct status_lines *lines)
 {

@@ -14,8 +14,6 @@
 /* "as n1 sees it" */
 void cluster_page_seen_by(const struct resp_reply *status, struct buffer *out);
 
-/* How many partitions a member of the status leads. */
-int64_t cluster_page_leads(const struct resp_reply *member);
 /* The number of replicas of the partitions, in words. */
 void cluster_page_replicas(const struct resp_reply *partitions, struct buffer *out);
 /* Members in the order of their names: before anything else is drawn of it. */

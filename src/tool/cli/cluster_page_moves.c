@@ -181,8 +181,7 @@ static void append_fates(const struct resp_reply *plan, unsigned width, struct b
     table_print(&t, width, out);
 }
 
-/* `obstacle`: why the cluster accepts no change now. Empty if it does, or if the server is
- * older. */
+/* `obstacle`: why the cluster accepts no change now. Empty if it does. */
 static void append_obstacle(const char *obstacle, struct buffer *out)
 {
     buffer_append_str(out, "\nNothing was changed");

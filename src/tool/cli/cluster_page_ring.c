@@ -25,27 +25,13 @@ static char letter_of(const struct resp_reply *status, const char *id)
     return '.';
 }
 
-/* Whether databases 0 to 15 have MODE quorum. Older servers don't report that, so it is inferred
- * when no node leads anything and yet no partition lacks a leader. */
-static bool needs_no_leader(const struct resp_reply *status)
-{
-    int64_t led = fields_int(fields_get(status, "partitions"), "slots_led", -1);
-    if (led >= 0)
-        return led == 0;
-    led = 0;
-    for (size_t i = 0; i < fields_count(status, "members"); i++)
-        led += cluster_page_leads(fields_item(status, "members", i));
-    return led == 0 && fields_int(fields_get(status, "partitions"), "without_leader", -1) == 0;
-}
-
 /* The slot map names a node even for leaderless partitions, so a node that leads nothing gets
  * '.'. */
 static char leader_letter(const struct resp_reply *status, const char *id)
 {
     for (size_t i = 0; i < fields_count(status, "members"); i++) {
         const struct resp_reply *member = fields_item(status, "members", i);
-        if (strcmp(fields_text(member, "id"), id) == 0 && cluster_page_leads(member) == 0 &&
-            fields_get(member, "leads") != NULL)
+        if (strcmp(fields_text(member, "id"), id) == 0 && fields_int(member, "leads", 0) == 0)
             return '.';
     }
     return letter_of(status, id);
@@ -56,11 +42,12 @@ static void append_strip(const struct resp_reply *status, const struct resp_repl
                          struct buffer *out)
 {
     int64_t all = fields_int(fields_get(status, "partitions"), "count", 0);
-    int64_t partitions = fields_int(fields_get(status, "partitions"), "in_slots", all);
+    int64_t partitions = fields_int(fields_get(status, "partitions"), "in_slots", 0);
     int64_t cells =
         partitions < RING_COLUMNS * RING_ROWS_MAX ? partitions : RING_COLUMNS * RING_ROWS_MAX;
     char strip[RING_COLUMNS * RING_ROWS_MAX];
-    bool leaderless = needs_no_leader(status);
+    bool leaderless =
+        fields_int(fields_get(status, "partitions"), "slots_led", 1) == 0; /* MODE quorum */
     buffer_printf(out, "  slot  %s, a letter a partition%s\n",
                   leaderless ? "node with the first replica (no leaders)" : "leader",
                   partitions == all ? "" : " of databases 0 to 15");
@@ -95,7 +82,7 @@ static void append_share(const struct resp_reply *m, int64_t all, struct buffer 
                   " %s, leads %" PRId64,
                   share / 10, share % 10, ideal / 10, ideal % 10,
                   COUNTED(fields_int(m, "replicas", 0), "replica", "replicas"),
-                  cluster_page_leads(m));
+                  fields_int(m, "leads", 0));
     if (strcmp(fields_text(m, "reach"), "alive") != 0) {
         buffer_append_str(out, ", ");
         layout_clean(out, fields_text(m, "reach"));

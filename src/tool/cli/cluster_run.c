@@ -160,15 +160,19 @@ static bool may_improve(int st, const struct failure *failure, const struct resp
                                            : awaited_code(reply, ret_obstacle) != CLI_OK;
 }
 
-/* The cluster's status, or a single node's. With --wait: the first that is ok, or the last. */
-static int fetch_status(const struct args *args, struct client *client, struct failure *failure,
-                        struct resp_reply *ret_reply)
+/* The cluster's status, or a single node's. With --wait: the first that is ok, or the last.
+ * The release is checked only after a status has come. A node whose disk hangs says so at once in
+ * reply to STATUS, but may keep INFO waiting. */
+static int fetch_status(const struct args *args, struct client *client, bool refuses_old,
+                        struct failure *failure, struct resp_reply *ret_reply)
 {
     for (struct waiting waiting = {0};;) {
         struct slice obstacle;
         int st = cluster_ask_status(client, failure, ret_reply);
         if (st == 0 && ret_reply->type == RESP_REPLY_NIL)
             st = client_call_words(client, failure, ret_reply, 1, (const char *[]){"STATUS"});
+        if (st == 0 && ret_reply->type != RESP_REPLY_ERROR && refuses_old)
+            st = client_check_release(client, failure);
         if (!args->wait || !may_improve(st, failure, ret_reply, &obstacle) ||
             !waiting_pause(&waiting, args, obstacle))
             return st;
@@ -193,14 +197,15 @@ static void append_cluster(const struct args *args, struct client *client,
         status_lines_print(&lines, page);
 }
 
-static int print_status(const struct args *args, struct client *client, bool first)
+static int print_status(const struct args *args, struct client *client, bool refuses_old,
+                        bool first)
 {
     struct failure failure;
     struct slice reason;
     REPLY_AUTO struct resp_reply reply = {0};
     BUFFER_AUTO struct buffer page = {0};
     bool q_quits = args->watch && quit_key_enable();
-    int st = fetch_status(args, client, &failure, &reply);
+    int st = fetch_status(args, client, refuses_old, &failure, &reply);
     if ((args->wait || args->watch) && interrupt_pending())
         return CLI_INTERRUPTED;
     if (st < 0) {
@@ -233,11 +238,13 @@ static int print_status(const struct args *args, struct client *client, bool fir
 
 static int run_status(const struct args *args, struct client *client)
 {
-    int code = print_status(args, client, true);
+    bool refuses_old = client->refuses_old;
+    client->refuses_old = false; /* fetch_status() checks instead */
+    int code = print_status(args, client, refuses_old, true);
     while (args->watch && code != CLI_ERROR) {
         if (!screen_pause(CLUSTER_WATCH_EVERY_MS))
             return CLI_INTERRUPTED;
-        code = print_status(args, client, false);
+        code = print_status(args, client, refuses_old, false);
     }
     return code;
 }

@@ -181,9 +181,6 @@ static int ask(struct client *client, struct failure *failure, struct resp_reply
     int st = client_call_words(client, failure, top, 1, (const char *[]){"TOP"});
     if (st < 0 || top->type != RESP_REPLY_ERROR)
         return st;
-    if (strstr((const char *)top->data, "unknown command") != NULL)
-        return failure_set(failure, ST_DENIED,
-                           "this server has no TOP: upgrade it, or name an upgraded node with -h.");
     return failure_set(failure, client_error_is(top, "NOPERM") ? ST_DENIED : ST_AGAIN, "%s%s",
                        (const char *)top->data, client_advice(top));
 }

@@ -104,7 +104,18 @@ void verbs_name(int argc, char *const *argv, char ret_name[VERBS_NAME_BYTES])
         name_of(v, ret_name);
 }
 
-int verbs_run(const struct args *args, struct client *client)
+/* Whether the verb checks the server's release. A user that makes backups or watches the cluster
+ * may lack +info, and each denial would be logged and counted. A restore sends INFO anyway. */
+static bool refuses_old(const struct args *args, const struct client *client)
+{
+    if (args->action == ARGS_BACKUP && strcasecmp(args->operands[0], "restore") == 0)
+        return true;
+    return (args->action == ARGS_BACKUP || args->action == ARGS_CLUSTER ||
+            args->action == ARGS_TOP) &&
+           (client->user == NULL || client->user[0] == '\0');
+}
+
+static int run(const struct args *args, struct client *client)
 {
     switch (args->action) {
     case ARGS_IMPORT:
@@ -131,6 +142,14 @@ int verbs_run(const struct args *args, struct client *client)
         CHECK(false);
         return CLI_ERROR;
     }
+}
+
+int verbs_run(const struct args *args, struct client *client)
+{
+    client->refuses_old = refuses_old(args, client);
+    int code = run(args, client);
+    client->refuses_old = false; /* the prompt goes on with this client */
+    return code;
 }
 
 bool verbs_append_help(struct slice topic, const char *start, struct buffer *out)

@@ -8,6 +8,8 @@
 #include "client/fields.h"
 #include "client/retry.h"
 
+#define OLDEST_RELEASE "0.7.0" /* whose replies the verbs understand */
+
 bool client_error_is(const struct resp_reply *reply, const char *code)
 {
     size_t len = strlen(code);
@@ -251,13 +253,39 @@ static int open_first(struct client *client, struct failure *failure)
                        failure->text);
 }
 
+int client_check_release(struct client *client, struct failure *failure)
+{
+    static const char field[] = "\ntorc_version:";
+    REPLY_AUTO struct resp_reply info = {0};
+    char release[32];
+    if (client->checked)
+        return 0;
+    int st = exchange_words(client, 2, (const char *[]){"INFO", "server"}, failure, &info);
+    if (st < 0)
+        return st;
+    const char *at = info.data != NULL ? strstr((const char *)info.data, field) : NULL;
+    client->checked = at == NULL || sscanf(at + strlen(field), "%31[0-9.]", release) != 1 ||
+                      strverscmp(release, OLDEST_RELEASE) >= 0;
+    if (client->checked)
+        return 0;
+    client_disconnect(client);
+    return failure_set(failure, ST_DENIED,
+                       "the server runs Torc %s, and this command needs " OLDEST_RELEASE
+                       " or later. Use the torc of %s for it, or upgrade the server. Plain "
+                       "commands, import and export work with this torc.",
+                       release, release);
+}
+
 int client_connect(struct client *client, struct failure *failure)
 {
-    if (client->connection != NULL)
-        return 0;
-    return client->servers != NULL && client->servers->count > 1
-               ? open_first(client, failure)
-               : open_one(client, client->timeout_ms, failure);
+    int st = 0;
+    if (client->connection == NULL) {
+        client->checked = false;
+        st = client->servers != NULL && client->servers->count > 1
+                 ? open_first(client, failure)
+                 : open_one(client, client->timeout_ms, failure);
+    }
+    return st == 0 && client->refuses_old ? client_check_release(client, failure) : st;
 }
 
 /* Whether the server does what it is told by closing the connection. */

@@ -21,6 +21,8 @@ struct client {
     int protocol;                   /* 2 or 3 wanted; 2 when the server knows no HELLO */
     bool interactive; /* a person can still log in and select what could not be at connect */
     bool retries;     /* see retry_call() */
+    bool refuses_old; /* client_connect() includes client_check_release() */
+    bool checked;     /* this connection has passed that check */
     uint64_t timeout_ms;
     struct connection *connection; /* NULL: not connected */
 };
@@ -36,6 +38,10 @@ void client_set_level(struct client *client, const char *word);
  * on. */
 int client_connect(struct client *client, struct failure *failure);
 void client_disconnect(struct client *client);
+/* For a connected client. Returns ST_DENIED, and disconnects, if the server is a Torc older than
+ * 0.7.0. It asks by INFO, once for each connection. A server that names no release passes: Redis,
+ * or a Torc that refuses INFO. */
+int client_check_release(struct client *client, struct failure *failure);
 
 /* One request and its reply, which may be an error; connects when needed. A failure (negative)
  * means that no reply came: the client is disconnected then, or as client_connect() leaves it. A
