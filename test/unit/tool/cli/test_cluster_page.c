@@ -93,6 +93,7 @@ static void test_status(void **state)
         "cluster     c1, epoch 41, as n1 sees it\n"
         "health      degraded: n3_is_not_heard\n"
         "            4_partitions_have_fewer\n"
+        "tolerates   no node failure now: losing any node would leave something unserved\n"
         "log         led by n2; voters: n1, n2\n"
         "partitions  4, with 2 replicas each; 1 moving; 4 with fewer live replicas\n"
         "\n"
