@@ -97,7 +97,7 @@ all: configure
 .PHONY: test test-core test-faults test-ecosystem test-all
 test: ## unit tests, the simulator, real servers and clusters; no root (SUITES="unit cli" picks some)
 test-core: ## the part of the faults tier that CI runs: upgrades, crashes, healing, memory
-test-faults: ## real processes under faults, what is timed, and upgrades from releases; much of it needs root
+test-faults: ## real processes under faults, what is timed, and upgrades from the last release; much of it needs root
 test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 2 GB
 test-all: ## the three tiers
 test test-core test-faults test-ecosystem test-all:
@@ -113,7 +113,6 @@ test-changed: configure ## the quick tests of the folders that differ from main 
 .PHONY: test-arm
 test-arm: build ## an arm64 build under qemu-user: unit tests, released data, a cluster of both architectures (SUITES="released mixed")
 	tools/deps test
-	$(if $(filter mixed,$(or $(SUITES),mixed)),test/build-releases 0.4.0)
 	@$(MAKE) --no-print-directory build PRESET=arm64 BUILD=build/arm64
 	$(if $(filter unit,$(or $(SUITES),unit)),cmake --build build/arm64 --target units)
 	NATIVE_TORCD=$(abspath $(BUILD))/torcd TORC_BUILD=build/arm64/emulated TORC_TEST_SUITES=$(CURDIR)/test/arm/suites \

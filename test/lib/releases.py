@@ -1,9 +1,11 @@
-"""Released builds, for tests of upgrades, rollbacks and mixed clusters.
+"""The last release, for tests of upgrades, rollbacks and mixed clusters.
 
-test/build-releases builds each release from git, once. TORC_TEST_CACHE then has a folder for it, with `torcd`, `torc` and the
-release's tree in `source`. The folder appears whole or not at all. A test whose release is not there is skipped.
+test/build-releases builds it from git, once. TORC_TEST_CACHE then has a folder for it, with `torcd`, `torc` and the release's tree in
+`source`. The folder appears whole or not at all. Without it, the tests that need it are skipped. OLD_TORCD and OLD_TORC override the
+programs.
 
-OLD_TORCD and OLD_TORC override the programs. Each replaces that of the release with the same version, or else of the last release.
+The release can't open a directory that this build has made, or join a cluster that this build has bootstrapped alone. So a test of a
+mixed cluster or of a rollback begins with the release.
 """
 
 import collections
@@ -27,20 +29,7 @@ class Release(collections.namedtuple("Release", "commit version")):
         return os.path.join(CACHE, "release-" + self.name)
 
 
-# This release knows no wire feature above 21, so it has no collections, no siblings and no election-timeout.
-BEFORE_COLLECTIONS = Release("3ba37514a0380cf38f8c82beaf6fb9d7d6ccba73", "0.1.0")
-# This release knows no wire feature above 31, so it has no field TTLs, no functions, no spreading and no long commands.
-BEFORE_FIELD_TTLS = Release("8b2e3ee441bbd521f4ec336c59f0d0175daf18eb", "0.2.0")
-# This release knows no wire feature above 43, so it has no size limits, no edits in place and no repair of damaged rows.
-BEFORE_SIZE_LIMITS = Release("43ac933f443120120e18882d11f501d8cef7d563", "0.4.0")
-# This release knows no wire feature above 46, so it has no DELEX, no overfilling restore and no slow node that yields.
-BEFORE_DELEX = Release("a26fbfb740d4e2e4db0df3c2f458717e825936c0", "0.5.0")
-# This release deletes files by their names alone, and has other faults that the suite `mistakes` must find.
-BEFORE_SAFE_PRUNING = Release("bc468217b36e879bf073a954e7b044b41e1df583", "0.6.0")
-# This release may have the same version number and features as this build, so no test may rely on a difference.
-LAST = BEFORE_SAFE_PRUNING
-WITH_COLLECTIONS = (BEFORE_FIELD_TTLS, BEFORE_SIZE_LIMITS, BEFORE_DELEX, LAST)
-ALL = (BEFORE_COLLECTIONS, *WITH_COLLECTIONS)
+LAST = Release("baa54608207a149a3e154d3ecf676242a123707a", "0.7.0")
 VARIABLES = {"torcd": "OLD_TORCD", "torc": "OLD_TORC"}
 BUILD_S_MAX = 3600
 
@@ -86,23 +75,28 @@ def cached(release, name):
     return os.path.join(release.folder, name)
 
 
-def _given(program, release):
-    """The program that the environment names for this release, or None."""
-    path = os.environ.get(VARIABLES[program])
+def _program(name):
+    path = os.environ.get(VARIABLES[name])
     if not path:
-        return None
-    check(shutil.which(path), "%s=%s is no program", VARIABLES[program], path)
-    version = run([path, "--version"]).decode().split()[1].partition("+")[0]
-    replaced = next((each for each in ALL if each.version == version), LAST)
-    return os.path.abspath(shutil.which(path)) if replaced == release else None
+        return cached(LAST, name)
+    check(shutil.which(path), "%s=%s is no program", VARIABLES[name], path)
+    return os.path.abspath(shutil.which(path))
 
 
-def torcd(release=LAST):
-    return _given("torcd", release) or cached(release, "torcd")
+def torcd():
+    return _program("torcd")
 
 
-def torc(release=LAST):
-    return _given("torc", release) or cached(release, "torc")
+def torc():
+    return _program("torc")
+
+
+def start_upgraded(server):
+    """Starts a new server with this build, on a directory that the release has made. It can then be rolled back."""
+    server.program = torcd()
+    server.start().stop()
+    server.program = None
+    return server.start()
 
 
 def export_last():
