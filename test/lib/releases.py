@@ -99,6 +99,14 @@ def start_upgraded(server):
     return server.start()
 
 
+def upgrade(cluster, indexes=None):
+    """Restarts these nodes with this build, one at a time. The default is all of them."""
+    for i in cluster.alive() if indexes is None else indexes:
+        cluster.nodes[i].program = None
+        cluster.restart(i)
+        cluster.wait_formed()
+
+
 def export_last():
     """Sets OLD_TORCD and OLD_TORC to the last release, if it is built and they are not set."""
     for program, variable in VARIABLES.items():
