@@ -397,10 +397,9 @@ class Cluster:
         return moves[b"under_way"] == 0 and moves[b"to_come"] == 0
 
     def hands_over(self):
-        """Whether a change of leader is under way or planned. Older builds do not report their plan, so beside one this is false."""
-        figures = [self.figures(i) for i in self.alive()]
-        return (all("groups_to_hand_over" in node for node in figures) and
-                any(int(node["groups_to_hand_over"]) + int(node["groups_leaderless"]) for node in figures))
+        """Whether a change of leader is under way or planned. A node that is in no cluster yet reports neither."""
+        return any(int(node["groups_to_hand_over"]) + int(node["groups_leaderless"])
+                   for node in map(self.figures, self.alive()) if "groups_to_hand_over" in node)
 
     def settled_leaders(self):
         """Waits until leader balancing has ended and all nodes name the same leaders, and returns CLUSTER SLOTS. Balancing goes on after
