@@ -90,14 +90,14 @@ struct reach {
     struct cluster_view *view; /* the one looked at last */
     bool clustered;
     bool events_brought; /* this node's own setting of events was given to the cluster */
-    bool users_asked;    /* a step of bringing the node's users is under way */
-    bool types_asked;    /* types_switch.c's: a proposal is under way */
+    bool users_asked;    /* the node's users are being proposed */
     bool users_first;    /* this node was the cluster's only member */
     uint64_t self;
     uint64_t features; /* of wire/version.h, a bit each: those that all members know */
     struct machine_spaces spaces;
     uint64_t quorum;                             /* databases of MODE QUORUM: a bit each */
     struct cluster_numbers numbers[NODE_SPACES]; /* of those */
+    bool had_homes;     /* some keyspace has a home, or has spread from one */
     uint64_t looked_us; /* the clock in this session's share of the turn: for leases */
     struct reach_confirm confirm;
     struct libraries_lease lease;
@@ -152,7 +152,7 @@ struct reach {
     struct reach_part *parts; /* by place */
     struct sweep *sweep;      /* txn_push.c's */
     struct retire *retire;    /* retire.c's */
-    struct reshard *reshard;  /* reshard.c's; NULL until WIRE_FEATURE_RESHARD is on */
+    struct reshard *reshard;  /* reshard.c's */
     enum reshard_step reshard_step;
     struct list_head stills; /* serve_backup.c's: leaders of this shard that stand still */
     struct long_replies *long_replies;
@@ -161,10 +161,8 @@ struct reach {
     struct env_timer sweep_timer;
     uint64_t late_stamp; /* the last given beyond the clock to a transaction */
     unsigned pushing;
-    unsigned push_asks;    /* of them, that wait for a coordinator's word */
-    uint64_t swept_us;     /* leaders were looked at */
-    int64_t wall_ahead_ms; /* the wall clock's lead over the monotonic one; 0: not looked at yet */
-    uint64_t wall_set_us;  /* that changed then; 0: never */
+    unsigned push_asks; /* of them, that wait for a coordinator's word */
+    uint64_t swept_us;  /* leaders were looked at */
     struct env_timer timer;
 };
 
@@ -201,11 +199,3 @@ static inline void reach_buffer_rest(struct buffer *b)
         buffer_free(b);
     buffer_clear(b);
 }
-
-/* --- reach_clock.c --- */
-
-/* This node's wall clock now. env's now_wall_ms() may be that of the turn's begin, which a disk
- * that hangs puts seconds back. */
-uint64_t reach_wall_ms(const struct reach *r);
-/* This node's wall clock was not set within the last minute, as far as the monotonic one tells. */
-bool reach_clock_steady(struct reach *r);

@@ -13,12 +13,12 @@
 #include "route/lane/lane_batch.h"
 #include "route/lane/lane_floats.h"
 #include "route/lane/lane_keys.h"
+#include "route/lane/lane_strings.h"
 #include "route/lane/lane_txn.h"
 #include "route/nodes/script_nodes.h"
 #include "route/serve/serve_private.h"
 #include "route/serve/serve_quorum.h"
 #include "route/serve/serve_weight.h"
-#include "route/types_switch.h"
 #include "store/overlay.h"
 
 enum lane_state {
@@ -79,15 +79,13 @@ static struct reach_part *part_of(const struct lane *l)
     return &l->front->reach->parts[l->partition];
 }
 
-/* Decodes the request. Returns false if the lane will not run it. A numbered request that does not
- * need the lane stays outside while TYPES is off, so as not to switch that on. */
+/* Decodes the request. Returns false if the lane will not run it. */
 static bool item_open(struct serve_item *i, struct lane_request *ret_request)
 {
-    struct front *f = i->batch->front;
-    if (!lane_request_open(f, i->request.command, ret_request))
+    if (!lane_request_open(i->batch->front, i->request.command, ret_request))
         return false;
     i->lane.script = ret_request->scripts;
-    return i->lane.needed || ret_request->opened.request.number == 0 || types_on(f->reach);
+    return true;
 }
 
 /* The connection's next request for the same partition; NULL: there is none. */
@@ -176,15 +174,6 @@ static void fetch(struct lane *l, struct serve_item *i)
     serve_fetch_keys(i, &l->batch.cold);
 }
 
-static void await_types(struct lane *l, struct serve_item *i, uint64_t features)
-{
-    char error[TYPES_ERROR_BYTES];
-    if (types_switch_on(l->front->reach, features, error) == ST_VERSION)
-        serve_refuse(i, error);
-    else
-        serve_block(i, &nobody); /* the next tick checks again */
-}
-
 /* Parks, redirects or fails an item that could not run. The item must be its connection's first
  * unfinished one. */
 static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
@@ -222,16 +211,6 @@ static void set_aside(struct lane *l, struct serve_item *i, struct group *g,
         break;
     case LANE_NO_ROOM:
         serve_failed(i, ST_NOSPACE);
-        break;
-    case LANE_NO_TYPES:
-        await_types(l, i, b->needed);
-        break;
-    case LANE_NO_LARGE:
-        i->lane.large = types_large_propose(l->front->reach);
-        if (i->lane.large)
-            serve_block(i, &nobody); /* the next tick checks again */
-        else
-            leave(l, i, g);
         break;
     case LANE_AS_ENTRY:
     case LANE_LEAVES:
@@ -271,8 +250,6 @@ static enum lane_outcome run_item(struct lane *l, struct serve_item *i,
     struct buffer *results = &i->batch->results;
     if (i->lane.tries >= LANE_TRIES_MAX)
         return LANE_LEAVES;
-    if (i->lane.large && !types_large_on(l->front->reach))
-        return LANE_NO_LARGE; /* without a run, which would be a long one */
     i->request.result_at = results->len;
     l->batch.item = i;
     enum lane_outcome outcome =
@@ -653,22 +630,39 @@ static struct lane *lane_create(struct front *f, uint16_t partition, uint64_t na
 
 /* --- public functions --- */
 
+void lane_mark_item(struct serve_item *i)
+{
+    i->lane.enters = i->lane.needed || i->request.kind == SERVE_PLAIN;
+    if (i->lane.enters)
+        i->lane.random = prng_split(&i->batch->front->shard->prng);
+}
+
 void lane_mark(struct serve_batch *b)
 {
+    bool skips = true;
     if (front_now_us(b->front) >= b->due_us)
-        b->last_us = b->due_us;                   /* a late batch gets no extra time */
-    uint64_t marked[(UINT16_MAX + 1) / 64] = {0}; /* partitions, a bit each */
+        b->last_us = b->due_us; /* a late batch gets no extra time */
     for (struct serve_item *i = b->items; i < b->items + b->count; i++) {
         i->lane = (struct lane_item){.needed = lane_request_needed(i->request.command)};
         list_node_init(&i->lane.link);
+        skips = skips && (!i->lane.needed || lane_strings_may_skip(i->request.command));
+    }
+    if (skips)
+        return;
+    uint64_t marked[(UINT16_MAX + 1) / 64] = {0}; /* partitions, a bit each */
+    for (const struct serve_item *i = b->items; i < b->items + b->count; i++)
         marked[i->request.partition / 64] |= (uint64_t)i->lane.needed << i->request.partition % 64;
-    }
-    for (struct serve_item *i = b->items; i < b->items + b->count; i++) {
-        bool beside = marked[i->request.partition / 64] >> i->request.partition % 64 & 1;
-        i->lane.enters = i->lane.needed || (beside && i->request.kind == SERVE_PLAIN);
-        if (i->lane.enters)
-            i->lane.random = prng_split(&b->front->shard->prng);
-    }
+    for (struct serve_item *i = b->items; i < b->items + b->count; i++)
+        if (marked[i->request.partition / 64] >> i->request.partition % 64 & 1)
+            lane_mark_item(i);
+}
+
+bool lane_writes_collection(const struct reach *r, const struct key *key)
+{
+    const struct lane *l = map64_get(r->lanes, name_of(key->partition, key->keyspace));
+    struct record record;
+    return l != NULL && l->batch.writes != NULL && overlay_get(l->batch.writes, key, &record) &&
+           record_typed(&record);
 }
 
 uint64_t lane_due_us(const struct serve_item *i)
