@@ -472,6 +472,7 @@ static void test_flush_without_client(void **state)
     struct client *c = client_in_quorum(&rig, 1);
     uint32_t before = incarnation();
     client_expect(c, "SET a 1", "+OK\r\n");
+    buffer_clear(&c->out);
     client_send(c, "FLUSHDB\r\n", 9);
     rig_run(&rig, 100);
     assert_int_equal(c->out.len, 0);
