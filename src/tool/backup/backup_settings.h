@@ -7,7 +7,7 @@
 #include "backup/backup_target.h"
 
 /* Before anything is written: prints to `out` each setting that will change, or that a standalone
- * server can't take. Warns on the standard error where a feature would be switched on. */
+ * server can't take. */
 int backup_settings_tell(struct client *client, const struct backup_target *t,
                          const struct backup_manifest *m, FILE *out, struct failure *failure);
 /* Applies the settings. Call it after the keys are written: `quorum-keyspaces no` would refuse a

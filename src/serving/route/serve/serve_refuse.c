@@ -2,7 +2,6 @@
  * check. */
 #include "base/buffer.h"
 #include "base/plural.h"
-#include "cluster/state/cluster_flushes.h"
 #include "group/quorums.h"
 #include "route/serve/serve_quorum.h"
 
@@ -60,12 +59,12 @@ void serve_in_doubt(struct serve_item *i, struct quorum *q, const struct replica
         serve_too_few(i, q, reach->needed, reach);
         return;
     }
-    buffer_printf(&text,
-                  "CLUSTERDOWN since a power cut%s %u of %u replicas %s known to have every "
-                  "acknowledged write, %u %s needed: nothing was done.",
-                  cluster_stamps_on(i->batch->front->reach->view->state) ? " or a flush" : "",
-                  reach->there, reach->owners, PLURAL(reach->there, "is", "are"),
-                  COUNTED(reach->needed, "is", "are"));
+    buffer_printf(
+        &text,
+        "CLUSTERDOWN since a power cut or a flush %u of %u replicas %s known to have every "
+        "acknowledged write, %u %s needed: nothing was done.",
+        reach->there, reach->owners, PLURAL(reach->there, "is", "are"),
+        COUNTED(reach->needed, "is", "are"));
     if (!add_missing(i, q, " Waiting for", &text))
         buffer_printf(&text, " They are catching up with one another");
     if (!i->request.write)
