@@ -218,11 +218,11 @@ static const char *set_command(struct user_part *part, struct slice word, bool a
     struct slice name = slice_make(word.data + 1, word.len - 1);
     const struct command *cmd = command_find_full(name);
     const uint8_t *bar = name.len > 0 ? memrchr(name.data, '|', name.len) : NULL;
-    if (slice_is_word(name, "heartbeat")) /* stored as PING: older builds reject HEARTBEAT */
+    if (slice_is_word(name, "heartbeat")) /* it has the rights of PING */
         return set_command(part, slice_str(allowed ? "+ping" : "-ping"), allowed);
     if (is_covered(name, slice_str("heartbeat")))
         return "HEARTBEAT has the rights of PING, and takes no rule about its argument";
-    if (cmd != NULL && cmd->does == DO_cluster_rebuild_log) /* older builds reject it, too */
+    if (cmd != NULL && cmd->does == DO_cluster_rebuild_log) /* and this those of REBUILD */
         return set_command(part, slice_str(allowed ? "+cluster|rebuild" : "-cluster|rebuild"),
                            allowed);
     if (cmd == NULL && bar != NULL)

@@ -27,7 +27,7 @@ void call_refuse(struct call *c, enum refusal_kind kind, const char *format, ...
 }
 
 /* Replicas store the replies of numbered requests, so within a log entry the error text must match
- * that of older builds. The client's node corrects it (relay/relay_reply.c). */
+ * that of every release. The client's node corrects it (relay/relay_reply.c). */
 void call_refuse_string(struct call *c)
 {
     const struct settings *settings = call_settings(c);

@@ -5,23 +5,18 @@
 #ifndef TORC_WIRE_VERSION /* a build for tests of upgrades says another */
 #define TORC_WIRE_VERSION WIRE_VERSION
 #endif
-/* The settings peer-tls and redis-mode add these two. Version 1 stands for a build below the floor.
- */
-#define KNOWS(number)                                                      \
-    ((number) != WIRE_FEATURE_TLS && (number) != WIRE_FEATURE_ONE_REDIS && \
-     (TORC_WIRE_VERSION > 1 || (number) < WIRE_FEATURE_FLOOR))
-/* Those of the builds for tests mean nothing, and can be switched on. */
-#define FEATURES_TESTED (((UINT64_C(1) << TORC_WIRE_VERSION) - 1) >> WIRE_VERSION)
+/* Version 1 stands for a build below the floor. Each later one for tests knows one more bit
+ * below 8. */
+#define FEATURES_END         (TORC_WIRE_VERSION > 1 ? WIRE_FEATURE_RELEASE + 1 : WIRE_FEATURE_FLOOR)
+#define FEATURES_TESTED      ((WIRE_BIT(TORC_WIRE_VERSION) - 1) >> WIRE_VERSION)
+#define FEATURES_OF_SETTINGS (WIRE_BIT(WIRE_FEATURE_TLS) | WIRE_BIT(WIRE_FEATURE_ONE_REDIS))
 
 const struct wire_versions wire_versions = {
     .oldest = TORC_WIRE_VERSION > 1 ? TORC_WIRE_VERSION - 1 : 1,
     .own = TORC_WIRE_VERSION,
     .next = TORC_WIRE_VERSION + 1,
-    .features = FEATURES_TESTED
-#define SWITCHED(number, ...)  | (uint64_t)KNOWS(number) << (number)
-#define ANNOUNCED(number, ...) | (uint64_t)KNOWS(number) << (number)
-#include "wire/features.def"
-    ,
+    .features = FEATURES_TESTED |
+                ((WIRE_BIT(FEATURES_END) - WIRE_BIT(WIRE_FEATURES_TESTED)) & ~FEATURES_OF_SETTINGS),
 };
 
 const char *const wire_awaited[] = {

@@ -48,7 +48,7 @@ int node_libraries_replay(struct node *node, struct slice record)
 
 void node_libraries_encode(const struct node *node, struct buffer *out)
 {
-    if (node->libraries.len == 0 && !node_libraries_in_cluster(node))
+    if (node->libraries.len == 0)
         return;
     buffer_append_u8(out, FORMAT_STORED);
     buffer_append_u32(out, (uint32_t)node->libraries.len);

@@ -6,18 +6,11 @@
  *   logged:  u8 128 | u64 version | change (libraries.h)
  *   stored:  u8 129 | u32 length | set | keyspace map       only the map, if the set is empty
  *
- * The first byte stands where the map has its format. So older builds refuse the directory, and
- * don't start without the libraries. For that purpose a member of a cluster with libraries stores
- * an empty set, too. */
+ * The first byte stands where the map has its format. A stored set may be empty. */
 #pragma once
 
 #include "node/libraries.h"
 #include "node/node.h"
-
-static inline bool node_libraries_in_cluster(const struct node *node)
-{
-    return __atomic_load_n(&node->libraries_epoch, __ATOMIC_ACQUIRE) != 0;
-}
 
 /* As libraries_apply(), and logs the change at `s`. All shards must be held. */
 int node_libraries_change(struct node *node, struct shard *s, struct slice change,

@@ -56,8 +56,7 @@ struct server {
     struct retention retention;
     bool durable, is_backup;
     bool keyspaces_unstored, untruncated; /* server_truncate() failed there last, and has told it */
-    bool libraries_stored; /* the stored map bars older builds: node/node_libraries.h */
-    uint64_t clock_kept;   /* as the file has it: host/clock_kept.h */
+    uint64_t clock_kept;                  /* as the file has it: host/clock_kept.h */
     atomic_bool stop, stop_now;
     atomic_int gave_up;     /* what server_give_up() was told; 0: it was not called */
     atomic_uint cold_files; /* files that the cold tier may keep open (host/open_files.h) */

@@ -267,19 +267,15 @@ int server_store_keyspaces(struct server *server)
 {
     struct node *node = server->shared.node;
     struct encode_call call = {0};
-    bool libraries = node_libraries_in_cluster(node);
-    if (node_keyspaces_version(node) == node->keyspaces_stored_version &&
-        libraries == server->libraries_stored)
+    if (node_keyspaces_version(node) == node->keyspaces_stored_version)
         return 0;
     shard_thread_call(server->shared.threads[0], encode_keyspaces, &call);
     struct tier *tier = server->dir.tier;
     int st = committer_sync(server->shared.committer); /* nothing older than the map may be lost */
     if (st == 0)
         st = tier->ops->put_meta(tier, slice_str(META_KEYSPACES), buffer_slice(&call.map));
-    if (st == 0) {
+    if (st == 0)
         node->keyspaces_stored_version = call.version;
-        server->libraries_stored = libraries;
-    }
     buffer_free(&call.map);
     return st;
 }

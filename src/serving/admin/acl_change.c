@@ -275,6 +275,33 @@ static bool name_allowed(struct call *c)
     return false;
 }
 
+/* The last release would drop a stored rule that names one of these, and refuse it in a users file.
+ */
+static const char *const new_commands[] = {"cluster|finish-upgrade"};
+
+static bool names_command(struct slice word, const char *command)
+{
+    size_t at = word.data[0] == '(' ? 2 : 1, end = at + strlen(command);
+    return word.len >= end && (word.data[at - 1] == '+' || word.data[at - 1] == '-') &&
+           (word.len == end || word.data[end] == '|' || word.data[end] == ')') &&
+           slice_is_word(slice_make(word.data + at, end - at), command);
+}
+
+static bool rules_allowed(struct call *c)
+{
+    for (int i = 3; i < c->argc && !node_upgrade_finished(c->node); i++) {
+        struct slice left = call_arg(c, i);
+        for (struct slice word; (word = slice_word(&left)).len > 0;)
+            for (size_t n = 0; n < ARRAY_SIZE(new_commands); n++)
+                if (names_command(word, new_commands[n])) {
+                    reply_error(c, "ERR a rule can name %s only after CLUSTER FINISH-UPGRADE",
+                                new_commands[n]);
+                    return false;
+                }
+    }
+    return true;
+}
+
 /* Returns a copy of the user with the command's rules applied, or NULL after an error reply. */
 static struct user *changed_user(struct call *c)
 {
@@ -301,7 +328,7 @@ static struct user *changed_user(struct call *c)
 void cmd_acl_setuser(struct call *c)
 {
     const char *why;
-    if (!name_allowed(c) || !may_begin(c))
+    if (!name_allowed(c) || !may_begin(c) || !rules_allowed(c))
         return;
     struct user *u = changed_user(c);
     struct users *users = u != NULL ? users_with(c->front->users, u, &why) : NULL;

@@ -409,7 +409,7 @@ static void sessions(struct call *c)
 {
     int64_t before_ms;
     const struct cluster_command command = {.code = CLUSTER_FEATURE,
-                                            .feature = {.feature = WIRE_FEATURE_SESSIONS}};
+                                            .feature = {.feature = WIRE_FEATURE_FLOOR}};
     if (!call_arg_range(c, 2, 0, INT64_MAX, NULL, &before_ms))
         return;
     struct flush *x = begin(c, &command);

@@ -6,24 +6,9 @@
 #include "base/number.h"
 #include "client/quote.h"
 #include "client/retry.h"
-#include "wire/version.h"
 
-#define ELECTION_DEFAULT_MS 300 /* TIMING_ELECTION_MS of the server */
-
-/* The feature that the setting switches on, at once or with the next flush; -1: none. */
-static int feature_of(const struct backup_setting *s)
-{
-    uint64_t ms;
-    if (strcmp(s->name, "flush-stamps") == 0 && strcasecmp(s->value, "yes") == 0)
-        return WIRE_FEATURE_FLUSHES;
-    if (strcmp(s->name, "election-timeout") == 0 &&
-        number_parse_duration(slice_str(s->value), 0, &ms) == 0 && ms != ELECTION_DEFAULT_MS)
-        return WIRE_FEATURE_ELECTION_TIMEOUT;
-    return -1;
-}
-
-static int tell_one(struct client *client, const struct backup_target *t,
-                    const struct backup_setting *s, FILE *out, struct failure *failure)
+static int tell_one(struct client *client, const struct backup_setting *s, FILE *out,
+                    struct failure *failure)
 {
     struct resp_reply now;
     int st =
@@ -36,12 +21,6 @@ static int tell_one(struct client *client, const struct backup_target *t,
         quote_fprintf(out, "setting %s: \"%s\" from the backup, in place of \"%s\"\n", s->name,
                       s->value, known ? (const char *)now.data : "?");
     resp_reply_free(&now);
-    int feature = feature_of(s);
-    if (!same && feature >= 0 && !(t->features >> feature & 1))
-        fprintf(stderr,
-                "torc: WARNING: with the backup's setting %s %s this cluster switches feature %d "
-                "on. After that its nodes can't go back to a build without the feature.\n",
-                s->name, s->value, feature);
     return 0;
 }
 
@@ -52,7 +31,7 @@ int backup_settings_tell(struct client *client, const struct backup_target *t,
     for (size_t i = 0; i < m->setting_count && st == 0; i++) {
         const struct backup_setting *s = &m->settings[i];
         if (t->clustered)
-            st = tell_one(client, t, s, out, failure);
+            st = tell_one(client, s, out, failure);
         else
             quote_fprintf(out, "setting %s: \"%s\" is left out, as the server is in no cluster\n",
                           s->name, s->value);

@@ -30,8 +30,6 @@ static void learn_cluster(struct client *client, struct backup_target *t)
     }
     int64_t partitions = fields_int(fields_get(&reply, "partitions"), "in_slots", 0);
     t->partitions = partitions > 0 && partitions <= HASH_SLOTS ? (unsigned)partitions : 0;
-    for (size_t i = 0; i < fields_count(&reply, "features"); i++)
-        t->features |= UINT64_C(1) << (fields_item(&reply, "features", i)->integer & 63);
     resp_reply_free(&reply);
 }
 

@@ -12,7 +12,6 @@ struct backup_target {
     unsigned members;           /* nodes that can hold replicas; 0: unknown */
     unsigned members_alive;     /* those of them that can be reached */
     unsigned partitions;        /* 0: standalone, or unknown */
-    uint64_t features;          /* enabled features, one bit each */
     uint64_t command_bytes_max; /* UINT64_MAX: standalone, or unknown */
     bool conditional;           /* set by the caller: strings are written by sink_put_missing() */
 };

@@ -4,12 +4,10 @@
  * They come from each founder's settings mode, replicas, read-quorum, write-quorum and
  * election-timeout. Nodes compare them by gossip, and bootstrap together only if they are equal. A
  * founder also stores them in its promise, so they still apply after a crash. The first command of
- * the cluster log carries them and enables the features that they need. Every founder supports
- * these features, and older builds are refused from then on.
+ * the cluster log carries them and enables the features that they need.
  *
  * Encoding in gossip and promises: u8 mode | u8 replicas | u8 read | u8 write. A non-default
- * election timeout follows as a u16. If nothing is configured there are no bytes, which matches
- * what older builds write. */
+ * election timeout follows as a u16. If nothing is configured there are no bytes. */
 #pragma once
 
 #include <stdbool.h>
