@@ -3,8 +3,7 @@
  * call these functions.
  *
  * With its load, a member sends all events of the last hour that it knows. So a node that was down
- * learns them too. They follow the records of node/refused.h and have the same shape, which makes
- * older builds skip them:
+ * learns them too. They follow the records of node/refused.h and have the same shape:
  *
  *   each:  u8 255 | u64 at_ms | u64 0 | u32 0 | u32 length | text */
 #pragma once

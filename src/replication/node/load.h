@@ -47,7 +47,7 @@ struct node_load {
     uint64_t node;    /* 0: an unused slot, or slot 0, which is this node's */
     uint64_t told_us; /* local monotonic time of the last report; 0: never */
     int64_t values[NODE_LOAD_COUNT];
-    uint64_t has_usage;                        /* 0: the node is loading, or runs an older build */
+    uint64_t has_usage;                        /* 0: the node is loading */
     struct node_usage usage[NODE_LOAD_SPACES]; /* by the keyspace's place */
     struct node_usage local[NODE_LOAD_SPACES]; /* this node's own usage when the report arrived */
 };

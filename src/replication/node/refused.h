@@ -2,8 +2,8 @@
  * request for each limit. The client's node records them (command/stats/limit_errors.h). Any thread
  * may call these functions.
  *
- * A member sends its own records with its load (cluster_loads_exchange.c). Older builds
- * ignore them. They are only for display. Little endian:
+ * A member sends its own records with its load (cluster_loads_exchange.c). They are only for
+ * display. Little endian:
  *
  *   each:  u8 limit | u64 age_us | u64 count | u32 length | command | u32 length | details */
 #pragma once

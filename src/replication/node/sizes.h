@@ -22,7 +22,7 @@
  * it, and do not wait for it. It falls by half of what the size falls, so they can't refill all
  * that is freed.
  *
- * A report is a body of MESSAGE_CLUSTER_SIZES, which older builds ignore. Little endian:
+ * A report is a body of MESSAGE_CLUSTER_SIZES. Little endian:
  *
  *   u8 format 9 | u8 db | u32 incarnation | u8 1: count it | u64 evictions since the last report
  *   | u64 age_ms | u64 the sender's monotonic time, in microseconds | to the end:
@@ -58,7 +58,7 @@ struct keyspace_size {
 /* As of the last round; takes no lock. All zero unless the keyspace has a limit or is wanted. */
 struct keyspace_size sizes_of(const struct node *node, unsigned db);
 /* Has all nodes count a keyspace without a limit, for SIZES_WANT_US from now. Repeat it until the
- * size is known, which it never is while a leader runs an older build. */
+ * size is known. */
 void sizes_want(struct node *node, unsigned db, uint64_t now_us);
 
 /* --- for the shards that measure --- */

@@ -6,7 +6,7 @@
  * - Heartbeats and leases grow with the timeout up to a cap. Beyond it they would only delay commit
  *   indexes and restarts.
  *
- * At the default timeout, all values match those of older builds. Each node follows its own latest
+ * Each node follows its own latest
  * view, so nodes may differ for a while. That is safe, because a lease rests on what each voter
  * promised (raft/read.c). Any thread may call these functions. */
 #pragma once

@@ -7,8 +7,7 @@
  * load balancer the next call may reach another one.
  *
  * A node without a cluster joins the first one that it hears of. So a probe leaves only after the
- * handshake has shown that the node there is no such stranger. The caller decides this alone, so
- * it also protects nodes of older releases.
+ * handshake has shown that the node there is no such stranger.
  *
  * The address may be a client port, which refers the caller to the peer port. A referral needs no
  * authentication: it is followed once, with a new handshake, and only to a host that may be dialed

@@ -36,7 +36,7 @@ struct pages {
     bool with_tree;
     int64_t order, tree; /* from the previous page; -1: none */
 
-    /* Hashes only. The first two are for a user who may not run HPEXPIRETIME: */
+    /* Hashes only: */
     bool persistent;  /* the page was requested PERSISTENT, so its fields have no TTLs */
     bool needs_times; /* the server has refused that */
     struct resp_reply *first_times; /* of the first page, if they were read ahead; not owned */
@@ -95,7 +95,8 @@ static uint64_t bytes_of(const struct resp_reply *reply)
 
 /* --- field TTLs, which HSCAN does not show --- */
 
-/* Redis, Valkey and Torc each have their own figure in INFO. Without one, nothing is learnt. */
+/* Redis, Valkey and Torc each have their own figure in INFO. Without one, nothing is learnt. Torc's
+ * says only that there may be such TTLs. */
 static int learn_field_ttls(struct scan_collections *s)
 {
     static const char *const names[] = {
@@ -110,6 +111,8 @@ static int learn_field_ttls(struct scan_collections *s)
             s->field_ttls = *at == '0' ? FIELD_TTLS_NONE : FIELD_TTLS_SOME;
         }
     }
+    if (s->field_ttls == FIELD_TTLS_SOME && s->from->is_torc)
+        s->field_ttls = FIELD_TTLS_UNSEEN;
     return st;
 }
 
@@ -164,7 +167,8 @@ static int read_expiries(struct scan_collections *s, struct pages *p,
     if (st < 0)
         return st;
     if (is_gone(times) || times->count == pairs->count / 2)
-        s->field_ttls = FIELD_TTLS_SOME;
+        s->field_ttls = s->field_ttls == FIELD_TTLS_UNSEEN && !p->needs_times ? FIELD_TTLS_UNSEEN
+                                                                              : FIELD_TTLS_SOME;
     else if (client_error_is(times, "NOPERM") && !p->needs_times)
         s->field_ttls = FIELD_TTLS_DENIED;
     else if (client_error_is(times, "ERR") && s->field_ttls == FIELD_TTLS_UNKNOWN)
@@ -263,8 +267,8 @@ static void ask_page(struct scan_collections *s, struct pages *p)
     } else {
         struct slice argv[7] = {command, p->key, cursor, word, count};
         size_t argc = 5;
-        p->persistent =
-            p->kind == PART_HASH && s->field_ttls == FIELD_TTLS_DENIED && !p->needs_times;
+        p->persistent = p->kind == PART_HASH && !p->needs_times &&
+                        (s->field_ttls == FIELD_TTLS_UNSEEN || s->field_ttls == FIELD_TTLS_DENIED);
         p->with_tree = s->from->is_torc && !s->lacks_withtree;
         if (p->persistent)
             argv[argc++] = slice_str("PERSISTENT");
@@ -309,7 +313,7 @@ static bool ask_for_less(struct scan_collections *s, struct pages *p,
 {
     if (p->with_tree && client_error_is(error, "ERR syntax"))
         s->lacks_withtree = true;
-    else if (p->count > 1) /* the reply may have been too long */
+    else if (p->count > 1 && !client_error_is(error, "ERR fields")) /* it may have been too long */
         p->count = 1;
     else if (p->persistent)
         p->needs_times = true;

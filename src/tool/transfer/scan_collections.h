@@ -24,7 +24,13 @@ struct scan_key {
     uint64_t reread_rows;    /* output; above 0: read it again, with a first page of this size */
 };
 
-enum field_ttls { FIELD_TTLS_UNKNOWN, FIELD_TTLS_NONE, FIELD_TTLS_SOME, FIELD_TTLS_DENIED };
+enum field_ttls {
+    FIELD_TTLS_UNKNOWN,
+    FIELD_TTLS_NONE,
+    FIELD_TTLS_UNSEEN, /* pages are requested PERSISTENT, until the server refuses that */
+    FIELD_TTLS_SOME,
+    FIELD_TTLS_DENIED, /* the same, for a user who may not run HPEXPIRETIME */
+};
 
 struct scan_collections {
     const struct scan_from *from;

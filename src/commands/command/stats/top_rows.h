@@ -13,7 +13,7 @@
 
 #define TOP_RATE_UNIT 1000 /* one request a second */
 
-/* The key id of a slow command that has a key. Builds up to 0.5.0 send 1, and do not set `db`. */
+/* The key id of a slow command that has a key. */
 #define TOP_SLOW_KEY_ID 2
 
 /* Unless noted, `amount` is the rate of requests and `detail` that of writes. */

@@ -8,16 +8,15 @@
  * port | with more flag 2: the key of its tokens (struct cluster_token_key) | with more flag 8: u8
  * length | the IP address of the etcd port, as text
  *
- * More flags and port are left out while both are 0, and the port while it is. Older builds ignore
- * the port, the key and the address. The address is left out if a long name leaves no room for it.
+ * More flags and port are left out while both are 0, and the port while it is. The address is
+ * left out if a long name leaves no room for it.
  *
  * flags: 1 asks to be let in, 2 has data of its own, 4 takes no leaderships: it is about to stop,
  * or has just started and applies its log, 8 has looked for data and does not hold up a bootstrap
  * (cluster_birth.c), 16 has no room on its disk but for deletes, 32 listens to clients of its own
  * machine only, 64 its disk does not answer.
  *
- * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it. Older builds
- * ignore this byte, and treat the node as one whose disk hangs, which has the same effects.
+ * more flags: 1 its store is damaged and takes no writes. Flag 64 is set with it.
  * 4 its disk is short, and has a reserve left for moves. 16 it is slow (cluster_slow.h).
  * 32 its data directory is deleted; 1 is set with it. 64 it backs off (cluster_lead.c).
  * 128 its replicas are not verified since it started (cluster_verify.c). */

@@ -19,7 +19,7 @@
  * follows.
  * - Every change that a survivor has seen committed is kept.
  * - A lost node never takes a state of the new log, so it keeps its replicas. If it returns, it
- *   learns that it was removed. An older build learns that only after its removal.
+ *   learns that it was removed.
  * - No survivor clears a partition while a lost node is still a member (cluster_vacant.h).
  *
  * Not guaranteed: changes that no survivor has seen committed. Lost nodes that are only cut off go

@@ -5,8 +5,8 @@
  * that leader. So every node gets it twice, and no single link is on both paths. This does not wait
  * for gossip to find a broken link, since writes go round it seconds earlier.
  *
- * Both paths can fail if several links are broken, or if the neighbour runs an older build. So all
- * nodes send copies between members that gossip knows to have a broken link. */
+ * Both paths can fail if several links are broken. So all nodes send copies
+ * between members that gossip knows to have a broken link. */
 #pragma once
 
 #include "node/shard.h"

@@ -3,7 +3,7 @@
  *
  *   u8 length | name, length 0: no hostname
  *
- * Older builds neither send nor read this field. Members also pass on each other's names, so that
+ * Members also pass on each other's names, so that
  * a new node learns of a dead member that has its own. Received names are saved in a file
  * (host/known_peers.h), so they are available right after a restart. The setting advertise-endpoint
  * decides whether clients get them. */
