@@ -46,10 +46,11 @@ static void test_one_stays_away(void **state)
             expect_begin(c, lines[i], "-CLUSTERDOWN ");
             assert_true(has(buffer_slice(&c->out), " n3"));
         }
-        expect_begin(c, "GET a",
-                     "-CLUSTERDOWN since a power cut 0 of 3 replicas are known to have every "
-                     "acknowledged write, 2 are needed: nothing was done. Waiting for n3. AT one "
-                     "reads what one replica has\r\n");
+        expect_begin(
+            c, "GET a",
+            "-CLUSTERDOWN since a power cut or a flush 0 of 3 replicas are known to have every "
+            "acknowledged write, 2 are needed: nothing was done. Waiting for n3. AT one "
+            "reads what one replica has\r\n");
         expect_begin(c, "AT one GET a\r\nAT one DBSIZE\r\nAT one KEYS [ab]\r\nSET g 7\r\nDEL g",
                      "$1\r\n1\r\n:6\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n+OK\r\n:1\r\n");
         client_free(c);
