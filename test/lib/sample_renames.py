@@ -9,17 +9,17 @@ import collections
 from report import check_equal
 
 DATABASE, OTHER_DATABASE = 9, 10
-NEAR, APART = "{near}", ""  # prefixes of keys: in one partition, and in several
+PREFIXES = "{near}", ""  # of keys: in one partition, and in several
 ITEMS = [b"%d" % n for n in range(900)]
 SCRIPT = "redis.call('INCRBY', KEYS[1], 5) redis.call('INCRBY', KEYS[2], -5)"
 
-Variant = collections.namedtuple("Variant", "prefixes scripts lists")
-WHOLE = Variant((NEAR, APART), scripts=True, lists=True)
+Variant = collections.namedtuple("Variant", "scripts lists")
+WHOLE = Variant(scripts=True, lists=True)
 
 
 def write(conn, variant=WHOLE):
     conn.must("SELECT", DATABASE)
-    for prefix in variant.prefixes:
+    for prefix in PREFIXES:
         def run(*words):
             return conn.must(*(word.replace("@", prefix) if isinstance(word, str) else word for word in words))
 
@@ -43,14 +43,14 @@ def write(conn, variant=WHOLE):
 def compare(conn, variant=WHOLE):
     strings = {"draft": None, "final": b"text", "copy": b"text", "restored": b"text", "away": None, "plus": b"6", "minus": b"-4.5"}
     conn.must("SELECT", DATABASE)
-    for prefix in variant.prefixes:
+    for prefix in PREFIXES:
         for name, value in strings.items():
             check_equal(conn.must("GET", prefix + name), value, "GET " + prefix + name)
         for name, expires in ("final", True), ("copy", True), ("restored", False):
             check_equal(conn.must("TTL", prefix + name) > 10 ** 8, expires, "whether %s has its TTL" % (prefix + name))
         if variant.lists:
             check_equal(conn.must("LRANGE", prefix + "done", 0, -1), ITEMS, "LRANGE " + prefix + "done")
-    check_equal(conn.must("DBSIZE"), len(variant.prefixes) * (5 + variant.lists), "DBSIZE of database %d" % DATABASE)
+    check_equal(conn.must("DBSIZE"), len(PREFIXES) * (5 + variant.lists), "DBSIZE of database %d" % DATABASE)
     conn.must("SELECT", OTHER_DATABASE)
-    for prefix in variant.prefixes:
+    for prefix in PREFIXES:
         check_equal(conn.must("GET", prefix + "away"), b"gone", "the moved key " + prefix + "away")
