@@ -1,9 +1,9 @@
-/* Fuzzes an object store's XML replies. Parsing terminates, decoding never lengthens a text,
- * elements nest properly, and errors have no terminal control characters. Access keys parsed from
- * XML or JSON are valid in an HTTP header. An agent's URL has no user name or escape in its host.
- */
+/* Fuzzes an object store's XML replies. Elements are no deeper than the limit, and errors have no
+ * terminal control characters. Access keys parsed from XML or JSON are valid in an HTTP header. An
+ * agent's URL has no user name or escape in its host. */
 #include <stdlib.h>
 
+#include "base/buffer.h"
 #include "base/check.h"
 #include "objstore/s3_agent.h"
 #include "objstore/s3_error.h"
@@ -31,23 +31,16 @@ static void check_keys(const char *wrong, const struct s3_keys *keys)
             CHECK(*c > ' ' && *c < 0x7f);
 }
 
+static int check_element(void *ctx, const struct xml_element *e)
+{
+    CHECK(e->depth <= XML_DEPTH_MAX);
+    CHECK((e->depth == 0) == (e->parent.len == 0));
+    return 0;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    BUFFER_AUTO struct buffer text = {0};
-    struct xml xml = {.rest = slice_make(data, size)};
-    struct slice name;
-    enum xml_part part = XML_OPEN;
-    unsigned depth = 0;
-    while (part != XML_DONE) {
-        size_t before = xml.rest.len;
-        if (xml_next(&xml, &text, &name, &part) < 0)
-            break;
-        depth += part == XML_OPEN;
-        depth -= part == XML_CLOSE;
-        CHECK(depth == xml.depth && depth <= XML_DEPTH_MAX);
-        CHECK(part == XML_DONE ? xml.rest.len == 0 && depth == 0 : xml.rest.len < before);
-        CHECK(text.len <= before - xml.rest.len);
-    }
+    xml_read(slice_make(data, size), check_element, NULL);
     struct failure failure;
     bool passes;
     int st = s3_error("s3://bucket/x", 400, slice_make(data, size), &failure, &passes);

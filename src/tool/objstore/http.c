@@ -1,5 +1,9 @@
 #include "objstore/http.h"
 
+/* The successor of CURLOPT_PROTOCOLS needs libcurl 7.85, and the host's may be older. */
+#define CURL_DISABLE_DEPRECATION
+
+#include <curl/curl.h>
 #include <dlfcn.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
@@ -17,61 +21,26 @@
 #include "client/interrupt.h"
 #include "client/now.h"
 
-/* From curl/curl.h: numbers that no version of libcurl.so.4 changes. */
-enum curl_option {
-    CURLOPT_WRITEDATA = 10001,
-    CURLOPT_URL = 10002,
-    CURLOPT_PROXY = 10004,
-    CURLOPT_ERRORBUFFER = 10010,
-    CURLOPT_POSTFIELDS = 10015,
-    CURLOPT_HTTPHEADER = 10023,
-    CURLOPT_HEADERDATA = 10029,
-    CURLOPT_CUSTOMREQUEST = 10036,
-    CURLOPT_XFERINFODATA = 10057,
-    CURLOPT_CAINFO = 10065,
-    CURLOPT_SOCKOPTDATA = 10149,
-    CURLOPT_WRITEFUNCTION = 20011,
-    CURLOPT_HEADERFUNCTION = 20079,
-    CURLOPT_SOCKOPTFUNCTION = 20148,
-    CURLOPT_XFERINFOFUNCTION = 20219,
-    CURLOPT_POSTFIELDSIZE_LARGE = 30120,
-    CURLOPT_NOPROGRESS = 43,
-    CURLOPT_HTTP_VERSION = 84,
-    CURLOPT_NOSIGNAL = 99,
-    CURLOPT_CONNECTTIMEOUT_MS = 156,
-    CURLOPT_PROTOCOLS = 181,
-    CURLOPT_PATH_AS_IS = 234,
-};
-enum { CURLINFO_RESPONSE_CODE = 0x200002, CURL_GLOBAL_ALL = 3, CURL_HTTP_VERSION_1_1 = 2 };
-enum { CURLPROTO_HTTP_AND_HTTPS = 3, CURL_ERROR_SIZE = 256 };
-enum curl_code { /* the expected errors that a retry does not fix */
-                 CURLE_UNSUPPORTED_PROTOCOL = 1,
-                 CURLE_URL_MALFORMAT = 3,
-                 CURLE_SSL_CERTPROBLEM = 58,
-                 CURLE_PEER_FAILED_VERIFICATION = 60,
-                 CURLE_SSL_CACERT_BADFILE = 77,
-                 CURLE_SSL_ISSUER_ERROR = 83
-};
-
 #define LIBRARY          "libcurl.so.4"
 #define CONNECT_MS_MAX   300000       /* libcurl's default, if the caller sets no limit */
 #define HEADER_BYTES_MAX (256u << 10) /* per response; older libcurl releases have no limit */
 
+/* libcurl is loaded, not linked: linking would make every use of torc need Kerberos and LDAP. */
 static struct {
-    int (*global_init)(long flags);
-    void *(*easy_init)(void);
-    void (*easy_cleanup)(void *handle);
-    void (*easy_reset)(void *handle);
-    int (*easy_setopt)(void *handle, int option, ...);
-    int (*easy_perform)(void *handle);
-    int (*easy_getinfo)(void *handle, int info, ...);
-    void *(*slist_append)(void *list, const char *text);
-    void (*slist_free_all)(void *list);
+    __typeof__(curl_global_init) *global_init;
+    __typeof__(curl_easy_init) *easy_init;
+    __typeof__(curl_easy_cleanup) *easy_cleanup;
+    __typeof__(curl_easy_reset) *easy_reset;
+    __typeof__(curl_easy_setopt) *easy_setopt;
+    __typeof__(curl_easy_perform) *easy_perform;
+    __typeof__(curl_easy_getinfo) *easy_getinfo;
+    __typeof__(curl_slist_append) *slist_append;
+    __typeof__(curl_slist_free_all) *slist_free_all;
     char why_not[300]; /* why loading failed; "": libcurl is loaded */
 } curl;
 
 struct http {
-    void *handle;
+    CURL *handle;
     int socket; /* of the last connection; -1: there was none */
 };
 
@@ -108,7 +77,7 @@ int http_create(struct failure *failure, struct http **ret_http)
                            "S3 needs libcurl: install the package libcurl4 (Debian, Ubuntu) or "
                            "libcurl (others). (%s)",
                            curl.why_not);
-    void *handle = curl.easy_init();
+    CURL *handle = curl.easy_init();
     if (handle == NULL)
         return failure_set(failure, ST_NOMEM, "libcurl has no memory for a connection.");
     *ret_http = mem_zalloc(sizeof(**ret_http));
@@ -175,7 +144,7 @@ static size_t on_header(char *data, size_t size, size_t count, void *ctx)
     return size * count;
 }
 
-static int on_socket(void *ctx, int fd, int purpose)
+static int on_socket(void *ctx, curl_socket_t fd, curlsocktype purpose)
 {
     ((struct http *)ctx)->socket = fd;
     return 0;
@@ -190,7 +159,8 @@ static int64_t queued_bytes(const struct http *h)
 }
 
 /* libcurl calls this at least once a second. */
-static int on_progress(void *ctx, int64_t down_all, int64_t down, int64_t up_all, int64_t up)
+static int on_progress(void *ctx, curl_off_t down_all, curl_off_t down, curl_off_t up_all,
+                       curl_off_t up)
 {
     struct call *c = ctx;
     uint64_t now = now_ms(), most = c->request->still_ms_max;
@@ -204,16 +174,16 @@ static int on_progress(void *ctx, int64_t down_all, int64_t down, int64_t up_all
     return c->still || c->interrupted;
 }
 
-static void *set_options(struct http *h, const struct http_request *r, struct call *call,
-                         char *error)
+static struct curl_slist *set_options(struct http *h, const struct http_request *r,
+                                      struct call *call, char *error)
 {
-    void *handle = h->handle;
+    CURL *handle = h->handle;
     uint64_t connect_ms = r->still_ms_max > 0 ? r->still_ms_max : CONNECT_MS_MAX;
-    void *headers = NULL;
+    struct curl_slist *headers = NULL;
     for (const char *header = r->headers; header[0] != '\0'; header += strlen(header) + 1)
         headers = curl.slist_append(headers, header);
     curl.easy_setopt(handle, CURLOPT_URL, r->url);
-    curl.easy_setopt(handle, CURLOPT_PROTOCOLS, (long)CURLPROTO_HTTP_AND_HTTPS);
+    curl.easy_setopt(handle, CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS));
     curl.easy_setopt(handle, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl.easy_setopt(handle, CURLOPT_PATH_AS_IS, 1L); /* send the path exactly as signed */
     curl.easy_setopt(handle, CURLOPT_NOSIGNAL, 1L);
@@ -234,15 +204,15 @@ static void *set_options(struct http *h, const struct http_request *r, struct ca
     if (r->ca_file != NULL)
         curl.easy_setopt(handle, CURLOPT_CAINFO, r->ca_file);
     if (strcmp(r->method, "PUT") == 0 || strcmp(r->method, "POST") == 0) {
-        curl.easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (int64_t)r->body.len);
+        curl.easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)r->body.len);
         curl.easy_setopt(handle, CURLOPT_POSTFIELDS, r->body.len > 0 ? (void *)r->body.data : "");
     }
     curl.easy_setopt(handle, CURLOPT_CUSTOMREQUEST, r->method);
     return headers;
 }
 
-static int say_why(const struct http_request *r, const struct call *c, int code, const char *error,
-                   struct failure *failure)
+static int say_why(const struct http_request *r, const struct call *c, CURLcode code,
+                   const char *error, struct failure *failure)
 {
     size_t origin = strcspn(r->url, ":") + 3; /* show only the host: paths are long */
     int host = (int)(origin + strcspn(r->url + origin, "/?"));
@@ -285,12 +255,12 @@ int http_call(struct http *h, const struct http_request *r, struct failure *fail
     long status = 0;
     buffer_clear(&answer->body);
     answer->etag[0] = '\0';
-    void *headers = set_options(h, r, &call, error);
-    int code = curl.easy_perform(h->handle);
+    struct curl_slist *headers = set_options(h, r, &call, error);
+    CURLcode code = curl.easy_perform(h->handle);
     curl.easy_getinfo(h->handle, CURLINFO_RESPONSE_CODE, &status);
     curl.easy_reset(h->handle); /* keeps the connection, drops pointers to our locals */
     curl.slist_free_all(headers);
-    if (code != 0)
+    if (code != CURLE_OK)
         return say_why(r, &call, code, error[0] != '\0' ? error : "the connection broke", failure);
     answer->status = (unsigned)status;
     return 0;

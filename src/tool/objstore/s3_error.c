@@ -88,24 +88,23 @@ static void keep(struct slice text, char *to, size_t room)
     to[len] = '\0';
 }
 
+static int read_element(void *ctx, const struct xml_element *e)
+{
+    struct told *told = ctx;
+    if (!slice_equal(e->parent, slice_str("Error"))) /* STS nests it in an <ErrorResponse> */
+        return 0;
+    if (slice_equal(e->name, slice_str("Code")))
+        keep(e->text, told->code, sizeof(told->code));
+    else if (slice_equal(e->name, slice_str("Message")))
+        keep(e->text, told->message, sizeof(told->message));
+    else if (slice_equal(e->name, slice_str("Region")))
+        keep(e->text, told->region, sizeof(told->region));
+    return 0;
+}
+
 static void read_body(struct slice body, struct told *told)
 {
-    BUFFER_AUTO struct buffer text = {0};
-    struct xml xml = {.rest = body};
-    struct slice name;
-    enum xml_part part = XML_OPEN;
-    while (part != XML_DONE && xml_next(&xml, &text, &name, &part) == 0) {
-        /* STS nests <Error> in an <ErrorResponse>. */
-        if (part != XML_TEXT || xml.depth == 0 ||
-            !slice_equal(xml.open[xml.depth - 1], slice_str("Error")))
-            continue;
-        if (slice_equal(name, slice_str("Code")))
-            keep(buffer_slice(&text), told->code, sizeof(told->code));
-        else if (slice_equal(name, slice_str("Message")))
-            keep(buffer_slice(&text), told->message, sizeof(told->message));
-        else if (slice_equal(name, slice_str("Region")))
-            keep(buffer_slice(&text), told->region, sizeof(told->region));
-    }
+    xml_read(body, read_element, told); /* a proxy's error may be no XML: the status is enough */
 }
 
 static const char *code_meant(const struct told *told)

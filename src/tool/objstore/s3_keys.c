@@ -3,7 +3,7 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "base/buffer.h"
+#include "base/status.h"
 #include "client/moment.h"
 #include "objstore/xml.h"
 
@@ -85,19 +85,15 @@ const char *s3_keys_of_agent(struct slice json, struct s3_keys *keys)
     return read_json(json, true, keys);
 }
 
+static int take_element(void *keys, const struct xml_element *e)
+{
+    bool is_field = slice_equal(e->parent, slice_str("Credentials"));
+    return is_field && !take(e->name, moment_trim(e->text), keys) ? ST_INVALID : 0;
+}
+
 const char *s3_keys_of_sts(struct slice text, struct s3_keys *keys)
 {
-    BUFFER_AUTO struct buffer value = {0};
-    struct xml xml = {.rest = text};
-    struct slice name;
     *keys = (struct s3_keys){0};
-    for (enum xml_part part = XML_OPEN; part != XML_DONE;) {
-        if (xml_next(&xml, &value, &name, &part) < 0)
-            return "it is no XML";
-        if (part == XML_TEXT && xml.depth > 0 &&
-            slice_equal(xml.open[xml.depth - 1], slice_str("Credentials")) &&
-            !take(name, moment_trim(buffer_slice(&value)), keys))
-            return UNUSABLE;
-    }
-    return lacking(keys);
+    int st = xml_read(text, take_element, keys);
+    return st == 0 ? lacking(keys) : st == ST_INVALID ? UNUSABLE : "it is no XML";
 }

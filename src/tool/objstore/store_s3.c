@@ -164,7 +164,8 @@ struct page {
     size_t all_keys;     /* keys on all pages so far */
     unsigned empty;      /* consecutive pages without a key */
     bool goes_on;
-    struct buffer token; /* continuation token for the next page */
+    struct buffer token;        /* continuation token for the next page */
+    struct store_object object; /* the one being read */
 };
 
 static int read_field(struct page *page, struct slice name, struct slice text,
@@ -187,40 +188,36 @@ static int read_field(struct page *page, struct slice name, struct slice text,
     return 0;
 }
 
+static int read_element(void *ctx, const struct xml_element *e)
+{
+    struct page *page = ctx;
+    struct store_object *o = &page->object;
+    if (e->depth == 0)
+        return slice_equal(e->name, slice_str("ListBucketResult")) ? 0 : ST_CORRUPT;
+    if (e->depth == 2 && slice_equal(e->parent, slice_str("Contents")))
+        return read_field(page, e->name, e->text, o);
+    if (e->depth > 1)
+        return 0;
+    if (slice_equal(e->name, slice_str("Contents"))) {
+        page->keys++;
+        if (o->name[0] != '\0' && o->name[strlen(o->name) - 1] != '/') /* skip folder markers */
+            store_list_add(page->list, o->name, o->bytes, o->changed_ms);
+        *o = (struct store_object){0};
+    } else if (slice_equal(e->name, slice_str("IsTruncated"))) {
+        page->goes_on = slice_equal(e->text, slice_str("true"));
+    } else if (slice_equal(e->name, slice_str("NextContinuationToken"))) {
+        buffer_clear(&page->token);
+        buffer_append_slice(&page->token, e->text);
+    }
+    return 0;
+}
+
 /* Parses a ListObjectsV2 response. */
 static int read_page(struct slice body, struct page *page)
 {
-    BUFFER_AUTO struct buffer text = {0};
-    struct xml xml = {.rest = body};
-    struct store_object o = {0};
-    struct slice name;
-    enum xml_part part;
-    int st = 0;
     page->goes_on = false;
     page->keys = 0;
-    while (st == 0 && (st = xml_next(&xml, &text, &name, &part)) == 0 && part != XML_DONE) {
-        struct slice value = buffer_slice(&text);
-        bool in_object = xml.depth == 2 && slice_equal(xml.open[1], slice_str("Contents"));
-        if (xml.depth == (part == XML_OPEN) && part != XML_CLOSE) { /* the root element */
-            st = slice_equal(name, slice_str("ListBucketResult")) ? 0 : ST_CORRUPT;
-        } else if (part == XML_TEXT && in_object) {
-            st = read_field(page, name, value, &o);
-        } else if (part == XML_CLOSE && xml.depth == 1 &&
-                   slice_equal(name, slice_str("Contents"))) {
-            page->keys++;
-            if (o.name[0] != '\0' && o.name[strlen(o.name) - 1] != '/') /* skip folder markers */
-                store_list_add(page->list, o.name, o.bytes, o.changed_ms);
-            o = (struct store_object){0};
-        } else if (part == XML_TEXT && xml.depth == 1 &&
-                   slice_equal(name, slice_str("IsTruncated"))) {
-            page->goes_on = slice_equal(value, slice_str("true"));
-        } else if (part == XML_TEXT && xml.depth == 1 &&
-                   slice_equal(name, slice_str("NextContinuationToken"))) {
-            buffer_clear(&page->token);
-            buffer_append_slice(&page->token, value);
-        }
-    }
-    return st;
+    return xml_read(body, read_element, page);
 }
 
 static int fetch_page(struct s3 *s3, const char *folder, struct failure *failure, struct page *page)

@@ -1,191 +1,81 @@
 #include "objstore/xml.h"
 
-#include <stdlib.h>
+#include <expat.h>
+#include <limits.h>
 
+#include "base/buffer.h"
 #include "base/check.h"
 #include "base/status.h"
-#include "base/unicode.h"
 
-#define ENTITY_CHARS_MAX 10 /* &#x10FFFF; */
+struct reading {
+    XML_Parser parser;
+    xml_visit *visit;
+    void *ctx;
+    int st; /* expat may call a handler once more after it was stopped */
+    unsigned depth;
+    struct buffer names[XML_DEPTH_MAX + 1], text;
+};
 
-static void skip(struct slice *s, size_t bytes)
+static void stop(struct reading *r, int st)
 {
-    *s = slice_make(s->data + bytes, s->len - bytes);
+    r->st = st;
+    XML_StopParser(r->parser, XML_FALSE);
 }
 
-static bool begins(struct slice s, const char *text)
+static void on_doctype(void *ctx, const char *name, const char *system_id, const char *public_id,
+                       int has_subset)
 {
-    size_t len = strlen(text);
-    return s.len >= len && memcmp(s.data, text, len) == 0;
+    stop(ctx, ST_CORRUPT);
 }
 
-/* Advances *s past the next occurrence of `text`. */
-static bool skip_behind(struct slice *s, const char *text)
+static void on_start(void *ctx, const char *name, const char **attributes)
 {
-    const uint8_t *at = memmem(s->data, s->len, text, strlen(text));
-    if (at != NULL)
-        skip(s, (size_t)(at - s->data) + strlen(text));
-    return at != NULL;
-}
-
-static void skip_space(struct slice *s)
-{
-    while (s->len > 0 && isspace(s->data[0]))
-        skip(s, 1);
-}
-
-/* --- texts --- */
-
-/* `name`: the text between & and ; */
-static int decode_entity(struct slice name, struct buffer *text)
-{
-    static const struct {
-        const char *name;
-        char stands_for;
-    } entities[] = {{"amp", '&'}, {"lt", '<'}, {"gt", '>'}, {"quot", '"'}, {"apos", '\''}};
-    for (size_t i = 0; i < ARRAY_SIZE(entities); i++) {
-        if (slice_equal(name, slice_str(entities[i].name))) {
-            buffer_append_u8(text, (uint8_t)entities[i].stands_for);
-            return 0;
-        }
+    struct reading *r = ctx;
+    if (r->depth > XML_DEPTH_MAX) {
+        stop(r, ST_CORRUPT);
+        return;
     }
-    char digits[ENTITY_CHARS_MAX + 1] = "", *end = digits;
-    bool hex = begins(name, "#x");
-    size_t at = hex ? 2 : 1;
-    if (!begins(name, "#") || name.len <= at || !isxdigit(name.data[at]))
-        return ST_CORRUPT;
-    memcpy(digits, name.data + at, name.len - at);
-    unsigned long code = strtoul(digits, &end, hex ? 16 : 10);
-    if (*end != '\0' || code == 0 || code > 0x10ffff)
-        return ST_CORRUPT;
-    uint8_t bytes[4];
-    bytes_put_u32(bytes, (uint32_t)code);
-    struct slice character = slice_make(bytes, sizeof(bytes));
-    return unicode_decode(UNICODE_UTF_32LE, &character, text);
+    buffer_clear(&r->text);
+    buffer_clear(&r->names[r->depth]);
+    buffer_append_str(&r->names[r->depth++], name);
 }
 
-static int decode(struct slice from, struct buffer *text)
+static void on_text(void *ctx, const char *text, int len)
 {
-    while (from.len > 0) {
-        const uint8_t *entity = memchr(from.data, '&', from.len);
-        size_t plain = entity == NULL ? from.len : (size_t)(entity - from.data);
-        buffer_append(text, from.data, plain);
-        skip(&from, plain);
-        if (entity == NULL)
-            break;
-        size_t room = from.len < ENTITY_CHARS_MAX ? from.len : ENTITY_CHARS_MAX;
-        const uint8_t *end = memchr(from.data, ';', room);
-        if (end == NULL || decode_entity(slice_make(entity + 1, (size_t)(end - entity) - 1), text))
-            return ST_CORRUPT;
-        skip(&from, (size_t)(end - entity) + 1);
-    }
-    return 0;
+    buffer_append(&((struct reading *)ctx)->text, text, (size_t)len);
 }
 
-/* --- elements --- */
-
-static bool take_name(struct slice *s, struct slice *ret_name)
+static void on_end(void *ctx, const char *name)
 {
-    size_t len = 0;
-    while (len < s->len && !isspace(s->data[len]) && strchr("<>/=\"'&", s->data[len]) == NULL)
-        len++;
-    *ret_name = slice_make(s->data, len);
-    skip(s, len);
-    return len > 0;
-}
-
-/* Advances past the current tag's >. *ret_whole: the tag ended with />. */
-static bool end_tag(struct slice *s, bool *ret_whole)
-{
-    uint8_t quote = 0, last = 0;
-    while (s->len > 0) {
-        uint8_t c = s->data[0];
-        skip(s, 1);
-        if (quote == 0 && c == '>') {
-            *ret_whole = last == '/';
-            return true;
-        }
-        if (quote == 0 && c == '<')
-            return false;
-        if (quote == 0 && (c == '"' || c == '\''))
-            quote = c;
-        else if (c == quote)
-            quote = 0;
-        last = c;
-    }
-    return false;
-}
-
-/* Whether </name> follows; it is skipped then. */
-static bool closes(struct slice *s, struct slice name)
-{
-    struct slice rest = *s, closed;
-    if (!begins(rest, "</"))
-        return false;
-    skip(&rest, 2);
-    if (!take_name(&rest, &closed) || !slice_equal(closed, name))
-        return false;
-    skip_space(&rest);
-    if (!begins(rest, ">"))
-        return false;
-    skip(&rest, 1);
-    *s = rest;
-    return true;
-}
-
-static int take_element(struct xml *x, struct buffer *text, struct slice *ret_name,
-                        enum xml_part *ret_part)
-{
-    bool whole;
-    skip(&x->rest, 1);
-    if (x->ended || !take_name(&x->rest, ret_name) || !end_tag(&x->rest, &whole))
-        return ST_CORRUPT;
-    struct slice behind = x->rest;
-    const uint8_t *next = behind.len > 0 ? memchr(behind.data, '<', behind.len) : NULL;
-    size_t len = next != NULL ? (size_t)(next - behind.data) : 0;
-    skip(&behind, len);
-    if (whole || closes(&behind, *ret_name)) {
-        int st = whole ? 0 : decode(slice_make(x->rest.data, len), text);
-        x->rest = whole ? x->rest : behind;
-        x->ended = x->depth == 0;
-        *ret_part = XML_TEXT;
-        return st;
-    }
-    if (x->depth == XML_DEPTH_MAX)
-        return ST_CORRUPT;
-    x->open[x->depth++] = *ret_name;
-    *ret_part = XML_OPEN;
-    return 0;
-}
-
-/* Skips white space, comments and processing instructions between elements. */
-static int skip_between(struct slice *s)
-{
-    for (;;) {
-        skip_space(s);
-        const char *end = begins(*s, "<?") ? "?>" : begins(*s, "<!--") ? "-->" : NULL;
-        if (end == NULL)
-            return begins(*s, "<!") ? ST_CORRUPT : 0;
-        if (!skip_behind(s, end))
-            return ST_CORRUPT;
-    }
-}
-
-int xml_next(struct xml *x, struct buffer *text, struct slice *ret_name, enum xml_part *ret_part)
-{
-    buffer_clear(text);
-    int st = skip_between(&x->rest);
+    struct reading *r = ctx;
+    if (r->st < 0)
+        return;
+    r->depth--;
+    const struct xml_element element = {
+        .depth = r->depth,
+        .parent = r->depth > 0 ? buffer_slice(&r->names[r->depth - 1]) : slice_str(""),
+        .name = slice_str(name),
+        .text = buffer_slice(&r->text),
+    };
+    int st = r->visit(r->ctx, &element);
+    buffer_clear(&r->text);
     if (st < 0)
-        return st;
-    if (x->rest.len == 0 && x->ended) {
-        *ret_part = XML_DONE;
-        return 0;
-    }
-    if (x->depth > 0 && closes(&x->rest, x->open[x->depth - 1])) {
-        *ret_name = x->open[--x->depth];
-        x->ended = x->depth == 0;
-        *ret_part = XML_CLOSE;
-        return 0;
-    }
-    return begins(x->rest, "<") ? take_element(x, text, ret_name, ret_part) : ST_CORRUPT;
+        stop(r, st);
+}
+
+int xml_read(struct slice document, xml_visit *visit, void *ctx)
+{
+    struct reading r = {.parser = XML_ParserCreate(NULL), .visit = visit, .ctx = ctx};
+    CHECK(r.parser != NULL);
+    XML_SetUserData(r.parser, &r);
+    XML_SetStartDoctypeDeclHandler(r.parser, on_doctype);
+    XML_SetElementHandler(r.parser, on_start, on_end);
+    XML_SetCharacterDataHandler(r.parser, on_text);
+    bool whole = document.len <= INT_MAX && XML_Parse(r.parser, (const char *)document.data,
+                                                      (int)document.len, XML_TRUE) == XML_STATUS_OK;
+    XML_ParserFree(r.parser);
+    for (size_t i = 0; i < ARRAY_SIZE(r.names); i++)
+        buffer_free(&r.names[i]);
+    buffer_free(&r.text);
+    return r.st < 0 || whole ? r.st : ST_CORRUPT;
 }

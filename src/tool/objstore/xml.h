@@ -1,27 +1,22 @@
-/* A pull parser for the XML of web services, where an element holds either text or elements.
- *
- *   <Error><Code>NoSuchKey</Code></Error>      XML_OPEN Error, XML_TEXT Code, XML_CLOSE Error,
- *                                              XML_DONE
- *
- * The input is untrusted. <!DOCTYPE ...> is refused, which leaves only the five predefined entities
- * and numeric references. So decoding never lengthens a text. Attributes are skipped. */
+/* Reads the XML of web services with expat. The input is untrusted: <!DOCTYPE ...> is refused, so
+ * a document can't define entities. Attributes are skipped. */
 #pragma once
 
-#include <stdbool.h>
-
-#include "base/buffer.h"
+#include "base/slice.h"
 
 #define XML_DEPTH_MAX 8
 
-enum xml_part { XML_TEXT, XML_OPEN, XML_CLOSE, XML_DONE };
-
-struct xml { /* initialize as {.rest = document} */
-    struct slice rest;
-    struct slice open[XML_DEPTH_MAX];
-    unsigned depth;
-    bool ended; /* the root element was closed */
+struct xml_element {
+    unsigned depth;      /* 0 for the root */
+    struct slice parent; /* its name; empty for the root */
+    struct slice name;
+    struct slice text; /* what follows its last child, or all of it without children */
 };
 
-/* *ret_name points into the input. *text is the content of an XML_TEXT, and otherwise empty.
- * Returns ST_CORRUPT for malformed, unsupported or truncated XML. */
-int xml_next(struct xml *x, struct buffer *text, struct slice *ret_name, enum xml_part *ret_part);
+/* The slices are valid during the call. A negative status ends the reading. */
+typedef int xml_visit(void *ctx, const struct xml_element *element);
+
+/* Visits each element at its end, so children come before their parent. Returns 0, the visitor's
+ * error, or ST_CORRUPT for XML that is malformed, truncated or too deep. Elements before the error
+ * were visited. */
+int xml_read(struct slice document, xml_visit *visit, void *ctx);

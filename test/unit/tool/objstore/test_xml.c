@@ -5,29 +5,36 @@
 
 #include <cmocka.h>
 
+#include "base/buffer.h"
 #include "base/check.h"
 #include "base/status.h"
 #include "objstore/xml.h"
 
-/* Renders the document into `out`, like "Error( Code=NoSuchKey )". Returns any error of
- * xml_next(). */
+static int render(void *out, const struct xml_element *e)
+{
+    buffer_append_slice(out, e->parent);
+    buffer_append_u8(out, '/');
+    buffer_append_slice(out, e->name);
+    buffer_append_u8(out, '=');
+    buffer_append_slice(out, e->text);
+    buffer_append_u8(out, ' ');
+    return slice_equal(e->name, slice_str("stop")) ? ST_LIMIT : 0;
+}
+
+/* Renders each element into `out` as "parent/name=text ". */
 static int read_all(const char *xml_text, struct buffer *out)
 {
-    BUFFER_AUTO struct buffer text = {0};
-    struct xml xml = {.rest = slice_str(xml_text)};
-    struct slice name;
-    enum xml_part part;
-    int st;
     buffer_clear(out);
-    while ((st = xml_next(&xml, &text, &name, &part)) == 0 && part != XML_DONE) {
-        if (part != XML_CLOSE)
-            buffer_append_slice(out, name);
-        buffer_append_str(out, part == XML_OPEN ? "( " : part == XML_CLOSE ? ")" : "=");
-        buffer_append_slice(out, buffer_slice(&text));
-        buffer_append_str(out, part == XML_OPEN ? "" : " ");
-    }
+    int st = xml_read(slice_str(xml_text), render, out);
     buffer_append_u8(out, '\0');
     return st;
+}
+
+static void test_visitor_stops(void **state)
+{
+    BUFFER_AUTO struct buffer out = {0};
+    assert_int_equal(read_all("<a><stop/><b/></a>", &out), ST_LIMIT);
+    assert_string_equal((char *)out.data, "a/stop= ");
 }
 
 static void test_whole(void **state)
@@ -36,10 +43,11 @@ static void test_whole(void **state)
         const char *xml, *want;
     } cases[] = {
         {"<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Error><Code>NoSuchKey</Code></Error>\n",
-         "Error( Code=NoSuchKey ) "},
-        {"<a x='>' y=\"/\"><b/><c >1</c ><d></d> <!-- <e> --> </a>", "a( b= c=1 d= ) "},
-        {"<a>&lt;&amp;&gt;&quot;&apos;&#65;&#x42;&#xfc; b</a>", "a=<&>\"'AB\xc3\xbc b "},
-        {"<a><b><c>1</c></b><b><c>2</c></b></a>", "a( b( c=1 ) b( c=2 ) ) "},
+         "Error/Code=NoSuchKey /Error= "},
+        {"<a x='>' y=\"/\"><b/><c >1</c ><d></d> <!-- <e> --> </a>", "a/b= a/c=1 a/d= /a=   "},
+        {"<a>&lt;&amp;&gt;&quot;&apos;&#65;&#x42;&#xfc; b</a>", "/a=<&>\"'AB\xc3\xbc b "},
+        {"<a><b><c>1</c></b><b><c>2</c></b></a>", "b/c=1 a/b= b/c=2 a/b= /a= "},
+        {"<a><![CDATA[<x>]]></a>", "/a=<x> "},
     };
     BUFFER_AUTO struct buffer out = {0};
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
@@ -52,12 +60,12 @@ static void test_refused(void **state)
 {
     static const char *const cases[] = {
         "", " ", "text", "{\"json\":1}", "<a>", "<a><b>1</b>", "<a>1</b>", "<a><b></a></b>",
-        "<a/><a/>", "<a/>text", "<a>text<b/></a>", "<a", "<a x='", "<>x</>", "<!-- ", "<a>&x;</a>",
-        "<a>&lt</a>", "<a>&#0;</a>", "<a>&#xd800;</a>", "<a>&#x110000;</a>", "<a>&#;</a>",
-        "<a>&#-1;</a>", "<a>&#x 1;</a>", "<a>&#99999999999999999999;</a>",
+        "<a/><a/>", "<a/>text", "<a", "<a x='", "<>x</>", "<!-- ", "<a>&x;</a>", "<a>&lt</a>",
+        "<a>&#0;</a>", "<a>&#xd800;</a>", "<a>&#x110000;</a>", "<a>&#;</a>", "<a>&#-1;</a>",
+        "<a>&#x 1;</a>", "<a>&#99999999999999999999;</a>",
         /* the "billion laughs" attack */
         "<!DOCTYPE a [<!ENTITY x \"ha\"><!ENTITY y \"&x;&x;\">]><a>&y;</a>",
-        "<!DOCTYPE a SYSTEM \"file:///etc/passwd\"><a/>", "<a><![CDATA[x]]></a>",
+        "<!DOCTYPE a SYSTEM \"file:///etc/passwd\"><a/>",
         "<a><a><a><a><a><a><a><a><a><a>1</a></a></a></a></a></a></a></a></a></a>"};
     BUFFER_AUTO struct buffer out = {0};
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
@@ -70,6 +78,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_whole),
         cmocka_unit_test(test_refused),
+        cmocka_unit_test(test_visitor_stops),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
