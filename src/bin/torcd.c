@@ -11,11 +11,11 @@
 #endif
 
 #include "base/build.h"
-#include "base/first_line.h"
 #include "base/logger.h"
 #include "base/status.h"
 #include "catalog/command.h"
 #include "catalog/missing.h"
+#include "file/text_file.h"
 #include "host/datadir.h"
 #include "host/file_read.h"
 #include "host/log_file.h"
@@ -63,18 +63,17 @@ static const char usage[] =
 /* The hash of the line on standard input, to be put into the settings. */
 static int print_hash(void)
 {
-    char line[PASSWORD_LINE_BYTES_MAX], hash[PASSWORD_HASH_BYTES];
+    struct buffer password = {0};
+    char hash[PASSWORD_HASH_BYTES], why[TEXT_WHY_BYTES] = "no password: the first line is empty";
     if (isatty(STDIN_FILENO))
         fprintf(stderr, "Password (it is shown): ");
-    setvbuf(stdin, NULL, _IONBF, 0); /* what follows the line is for others */
-    bool read = fgets(line, sizeof(line), stdin) != NULL;
-    struct slice password = first_line(slice_str(read ? line : ""));
-    if (password.len == 0 || strlen(line) + 1 == sizeof(line)) {
-        fprintf(stderr, "torcd: --hash-password: no password, or too long a one\n");
+    if (text_file_first_line(NULL, PASSWORD_LINE_BYTES_MAX, &password, why) < 0 ||
+        password.len == 0) {
+        fprintf(stderr, "torcd: --hash-password: %s\n", why);
         return EXIT_USAGE;
     }
-    int st = password_hash(password, hash);
-    explicit_bzero(line, sizeof(line));
+    int st = password_hash(buffer_slice(&password), hash);
+    buffer_wipe(&password);
     if (st < 0) {
         fprintf(stderr, "torcd: --hash-password: %s\n", status_text(st));
         return EXIT_FAILURE;

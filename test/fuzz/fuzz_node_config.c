@@ -12,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct settings *s = settings_new();
     if (config_parse_file(s, "torc.conf", slice_make(data, size), error) == 0) {
         BUFFER_AUTO struct buffer out = {0};
-        config_rewrite(s, slice_make(data, size), &out);
+        CHECK(config_rewrite(s, slice_make(data, size), &out, error) == 0);
         struct settings *again = settings_new();
         CHECK(config_parse_file(again, "torc.conf", buffer_slice(&out), error) == 0);
         for (unsigned i = 0; i < CONFIG_COUNT; i++) {

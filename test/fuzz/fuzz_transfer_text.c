@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "base/utf8.h"
 #include "transfer/csv.h"
 #include "transfer/dialect.h"
@@ -95,7 +95,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const char *encoding = encodings[data[0] % ARRAY_SIZE(encodings)];
     size_t portion = (size_t)data[1] + 1, mark_bytes;
     struct slice bytes = slice_make(data + 2, size - 2);
-    unicode_detect(bytes, &mark_bytes);
+    text_mark(bytes, &mark_bytes);
     CHECK(mark_bytes <= bytes.len);
     if (encoding == NULL) {
         read_records(bytes, data[0] & 0x80, portion);

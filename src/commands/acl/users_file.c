@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "base/status.h"
-#include "base/unicode.h"
+#include "base/text.h"
 
 #define RULE_SHOWN_BYTES 80
 
@@ -109,17 +109,16 @@ static int finish(struct parsing *p, int st, struct users **ret_users)
     return st;
 }
 
-int users_file_parse(const char *path, struct slice text, struct settings *warned,
+int users_file_parse(const char *path, struct slice bytes, struct settings *warned,
                      struct users **ret_users, char error[CONFIG_ERROR_BYTES])
 {
     struct parsing p = {.users = users_create(), .warned = warned, .error = error};
-    BUFFER_AUTO struct buffer room = {0}, words = {0};
-    int st = unicode_open(&text, &room) < 0 ? refuse(&p, path, "save the file as UTF-8") : 0;
-    for (unsigned number = 1; st == 0 && text.len > 0; number++) {
-        const uint8_t *end = memchr(text.data, '\n', text.len);
-        struct slice line = slice_make(text.data, end ? (size_t)(end - text.data) + 1 : text.len);
-        text = slice_make(text.data + line.len, text.len - line.len);
-        line = unicode_unmarked(line);
+    BUFFER_AUTO struct buffer text = {0}, words = {0};
+    char why[TEXT_WHY_BYTES];
+    int st = text_read(bytes, &text, why) < 0 ? refuse(&p, path, why) : 0;
+    struct slice rest = buffer_slice(&text);
+    for (unsigned number = 1; st == 0 && rest.len > 0; number++) {
+        struct slice line = text_line(&rest);
         buffer_clear(&words);
         for (struct slice word = slice_word(&line); word.len > 0; word = slice_word(&line))
             buffer_append(&words, &word, sizeof(word));

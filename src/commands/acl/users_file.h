@@ -15,7 +15,7 @@
 
 /* Parses an ACL file: spaces separate words, quotes have no meaning, and `#` begins a comment line.
  * `warned`, unless NULL, gets a warning for each skipped rule. Returns 0 or ST_INVALID. */
-int users_file_parse(const char *path, struct slice text, struct settings *warned,
+int users_file_parse(const char *path, struct slice bytes, struct settings *warned,
                      struct users **ret_users, char error[CONFIG_ERROR_BYTES]);
 /* Like users_file_parse(), for config_notes.users, whose words may be quoted. */
 int users_file_parse_lines(struct slice lines, struct settings *warned, struct users **ret_users,

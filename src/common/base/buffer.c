@@ -55,3 +55,10 @@ void buffer_free(struct buffer *b)
     free(b->data);
     *b = (struct buffer){0};
 }
+
+void buffer_wipe(struct buffer *b)
+{
+    if (b->data != NULL)
+        explicit_bzero(b->data, b->cap);
+    buffer_free(b);
+}

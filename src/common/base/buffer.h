@@ -65,6 +65,7 @@ void buffer_printf(struct buffer *b, const char *format, ...) __attribute__((for
 
 void buffer_clear(struct buffer *b); /* empties it and keeps the memory */
 void buffer_free(struct buffer *b);  /* gives the memory back; the buffer is empty and usable */
+void buffer_wipe(struct buffer *b);  /* overwrites the memory, then frees it: for secrets */
 
 static inline struct slice buffer_slice(const struct buffer *b)
 {

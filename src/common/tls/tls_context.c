@@ -16,6 +16,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "base/text.h"
 #include "tls/tls_chain.h"
 #include "tls/tls_private.h"
 
@@ -63,6 +64,20 @@ static int read_all(int fd, struct buffer *out)
     return -EFBIG;
 }
 
+/* Replaces a file's bytes with what OpenSSL reads as PEM: UTF-8 with LF. */
+static int decode(struct buffer *file, char why[TEXT_WHY_BYTES])
+{
+    struct buffer text = {0};
+    int st = text_decode(buffer_slice(file), &text, why);
+    buffer_clear(file);
+    for (struct slice rest = buffer_slice(&text); rest.len > 0;) {
+        buffer_append_slice(file, text_line(&rest));
+        buffer_append_u8(file, '\n');
+    }
+    buffer_wipe(&text);
+    return st;
+}
+
 /* Reads only regular files, since a pipe could block. */
 static int file_read(const char *name, const char *path, struct buffer *out,
                      char error[TLS_ERROR_BYTES])
@@ -74,11 +89,14 @@ static int file_read(const char *name, const char *path, struct buffer *out,
         err = -read_all(fd, out);
     if (fd >= 0)
         close(fd);
-    if (err == 0)
-        return 0;
-    snprintf(error, TLS_ERROR_BYTES, "%s: can't read %.300s: %s", name, path,
-             err == EINVAL ? "it is not a file" : strerror(err));
-    return status_from_errno(err);
+    char why[TEXT_WHY_BYTES];
+    int st = err == 0 ? decode(out, why) : status_from_errno(err);
+    if (st < 0)
+        snprintf(error, TLS_ERROR_BYTES, "%s: can't read %.300s: %s", name, path,
+                 err == 0        ? why
+                 : err == EINVAL ? "it is not a file"
+                                 : strerror(err));
+    return st;
 }
 
 static int no_password(char *to, int size, int writing, void *ctx)
@@ -346,9 +364,7 @@ void tls_context_unref(struct tls_context *c)
     sk_X509_pop_free(c->cas, X509_free);
     sk_X509_CRL_pop_free(c->lists, X509_CRL_free);
     for (unsigned i = 0; i < FILES; i++) {
-        if (c->files[i].data != NULL)
-            explicit_bzero(c->files[i].data, c->files[i].cap); /* may hold a private key */
-        buffer_free(&c->files[i]);
+        buffer_wipe(&c->files[i]); /* may hold a private key */
     }
     free(c);
 }

@@ -6,8 +6,8 @@
  * struct settings is immutable once shared: who changes it clones it, sets, and publishes the
  * clone. References are counted atomically, so threads may each hold one; the last unref frees it.
  *
- * The file is text in UTF-8 or, as its first bytes show, UTF-16 or UTF-32; CONFIG REWRITE writes
- * UTF-8. It is INI: `name = value`, `# comment` or `; comment` lines, an optional [torc] heading.
+ * The file is text, as base/text.h reads it; CONFIG REWRITE writes UTF-8 with LF.
+ * It is INI: `name = value`, `# comment` or `; comment` lines, an optional [torc] heading.
  * A value in double quotes may hold \" \\ \n \r \t and \xHH. Nothing is cut or ignored: a line that
  * is not understood is an error. A file whose first setting is written `name value` is one of Redis
  * (config_redis.h), and may have lines of both forms.
@@ -183,8 +183,9 @@ int config_check(const struct settings *s, char error[CONFIG_ERROR_BYTES]);
 
 /* The file's text with every value that is not default, or that the file named, as it is now.
  * Comments and order stay; what is missing is added at the end. In a file of Redis only what CONFIG
- * SET has changed is written, and in that format. */
-void config_rewrite(const struct settings *s, struct slice old_text, struct buffer *out);
+ * SET has changed is written, and in that format. Returns ST_INVALID if the old file is no text. */
+int config_rewrite(const struct settings *s, struct slice old_bytes, struct buffer *out,
+                   char error[CONFIG_ERROR_BYTES]);
 
 /* What 0 ("choose for me") means on this machine. */
 struct config_machine {

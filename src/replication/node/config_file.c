@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "base/status.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "node/config_pattern.h"
 #include "node/config_redis.h"
 #include "wire/resp.h"
@@ -31,27 +31,6 @@ static struct slice trimmed(struct slice s)
     if (s.len > 1 && space_at(s.data + s.len - 2, 2) == 2)
         return trimmed(slice_make(s.data, s.len - 2));
     return s;
-}
-
-/* Converts *text to UTF-8, and finds its line terminator. That is CR only if there is no LF; the CR
- * of a CRLF is trimmed as whitespace. Returns ST_INVALID if unicode_open() fails, or if one of the
- * first two bytes is NUL, which suggests undecodable UTF-16. */
-static int text_begin(struct slice *text, struct buffer *room, char *ret_line_end)
-{
-    int st = unicode_open(text, room);
-    bool has_lf = text->len > 0 && memchr(text->data, '\n', text->len) != NULL;
-    *ret_line_end = has_lf ? '\n' : '\r';
-    return st < 0 || (text->len >= 2 && !text->data[0] != !text->data[1]) ? ST_INVALID : 0;
-}
-
-static struct slice line_next(struct slice *rest, char line_end)
-{
-    const uint8_t *end = memchr(rest->data, line_end, rest->len);
-    size_t len = end == NULL ? rest->len : (size_t)(end - rest->data);
-    struct slice line = slice_make(rest->data, len);
-    size_t taken = len + (end != NULL);
-    *rest = slice_make(rest->data + taken, rest->len - taken);
-    return line;
 }
 
 static int hex_digit(int c)
@@ -96,7 +75,7 @@ struct line {
 /* In a Redis-format file, `requirepass =x` is a directive whose value is "=x". */
 static struct line line_split(struct slice text, bool in_redis)
 {
-    struct line line = {.text = text = trimmed(unicode_unmarked(text))};
+    struct line line = {.text = text = trimmed(text)};
     if (text.len == 0 || text.data[0] == '#' || text.data[0] == ';')
         return line;
     if (text.data[0] == '[') {
@@ -117,11 +96,11 @@ static struct line line_split(struct slice text, bool in_redis)
     return line;
 }
 
-static bool is_of_redis(struct slice text, char line_end)
+static bool is_of_redis(struct slice text)
 {
     enum line_kind kind = LINE_NOTHING;
     while (text.len > 0 && kind == LINE_NOTHING)
-        kind = line_split(line_next(&text, line_end), false).kind;
+        kind = line_split(text_line(&text), false).kind;
     return kind == LINE_DIRECTIVE;
 }
 
@@ -241,9 +220,7 @@ static int take_directive(struct reading *r, const char *where, const struct lin
         return refuse(r, where,
                       "expected 'name = value', as in the lines before. Only a file that begins "
                       "in the format of redis.conf may have both");
-    int count = memchr(line->text.data, '\0', line->text.len) != NULL
-                    ? 0
-                    : config_split_words(line->text, &room, &list);
+    int count = config_split_words(line->text, &room, &list);
     const struct slice *words = (const struct slice *)list.data;
     if (count < 0)
         return refuse(r, where, "a quote is not closed, or no space follows it");
@@ -261,19 +238,18 @@ static int take_directive(struct reading *r, const char *where, const struct lin
     return 0;
 }
 
-static int read_text(struct reading *r, const char *path, struct slice text)
+static int read_text(struct reading *r, const char *path, struct slice bytes)
 {
-    BUFFER_AUTO struct buffer room = {0};
-    char where[CONFIG_WHERE_BYTES], line_end;
-    int st = 0;
-    if (text_begin(&text, &room, &line_end) < 0)
-        return refuse(r, path,
-                      "the file seems to be UTF-16 (\"Unicode\") and damaged: save it again as "
-                      "UTF-8");
+    BUFFER_AUTO struct buffer decoded = {0};
+    char where[CONFIG_WHERE_BYTES], why[TEXT_WHY_BYTES];
+    int st = text_read(bytes, &decoded, why);
+    if (st < 0)
+        return refuse(r, path, why);
+    struct slice text = buffer_slice(&decoded);
     if (r->depth == 0)
-        r->in_redis = is_of_redis(text, line_end);
+        r->in_redis = is_of_redis(text);
     for (unsigned number = 1; st == 0 && text.len > 0; number++) {
-        struct line line = line_split(line_next(&text, line_end), r->in_redis);
+        struct line line = line_split(text_line(&text), r->in_redis);
         int index = -1;
         snprintf(where, sizeof(where), "%.380s:%u", path, number);
         if (line.kind == LINE_HEADING)
@@ -374,15 +350,17 @@ static void append_setting(const struct settings *s, unsigned index, bool in_red
     buffer_append_u8(out, '\n');
 }
 
-void config_rewrite(const struct settings *s, struct slice old_text, struct buffer *out)
+int config_rewrite(const struct settings *s, struct slice old_bytes, struct buffer *out,
+                   char error[CONFIG_ERROR_BYTES])
 {
     bool written[CONFIG_COUNT] = {false};
-    BUFFER_AUTO struct buffer room = {0};
-    char line_end;
-    text_begin(&old_text, &room, &line_end); /* if it is damaged, keep the readable part */
-    bool in_redis = is_of_redis(old_text, line_end);
+    BUFFER_AUTO struct buffer decoded = {0};
+    if (text_read(old_bytes, &decoded, error) < 0)
+        return ST_INVALID;
+    struct slice old_text = buffer_slice(&decoded);
+    bool in_redis = is_of_redis(old_text);
     while (old_text.len > 0) {
-        struct slice text = line_next(&old_text, line_end);
+        struct slice text = text_line(&old_text);
         struct line line = line_split(text, in_redis);
         bool sets = line.kind == LINE_SETTING || (in_redis && line.kind == LINE_DIRECTIVE);
         int index = sets ? config_find(line.name) : -1;
@@ -406,4 +384,5 @@ void config_rewrite(const struct settings *s, struct slice old_text, struct buff
         first = false;
         append_setting(s, i, in_redis, out);
     }
+    return 0;
 }

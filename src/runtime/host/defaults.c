@@ -10,10 +10,10 @@
 #include <unistd.h>
 
 #include "base/buffer.h"
-#include "base/first_line.h"
 #include "base/mem.h"
 #include "base/number.h"
 #include "base/status.h"
+#include "base/text.h"
 #include "host/disk_posix.h"
 #include "host/file_read.h"
 #include "host/log_file.h"
@@ -34,12 +34,13 @@ static unsigned load(const char *path, const char *file, struct buffer *id)
     size_t len;
     int64_t port;
     snprintf(name, sizeof(name), "%s/%s", path, file);
-    if (file_read_whole(name, FILE_BYTES_MAX, &text, &len) < 0 ||
-        number_parse_i64(first_line(slice_make(text, len)), &port) < 0)
+    if (file_read_whole(name, FILE_BYTES_MAX, &text, &len) < 0)
         return 0;
-    const char *end = memchr(text, '\n', len);
-    if (id != NULL && end != NULL)
-        buffer_append_slice(id, first_line(slice_make(end + 1, len - (size_t)(end + 1 - text))));
+    struct slice rest = slice_make(text, len);
+    if (number_parse_i64(text_line(&rest), &port) < 0)
+        return 0;
+    if (id != NULL)
+        buffer_append_slice(id, text_line(&rest));
     return port > 0 && port <= UINT16_MAX ? (unsigned)port : 0;
 }
 

@@ -5,49 +5,47 @@
 #include <unistd.h>
 
 #include "base/status.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "net/peers.h"
 
 #define SECRET_FILE_BYTES_MAX 4096
 
-/* Without what ends it. */
-static size_t first_line_bytes(const struct buffer *text)
+/* Members must derive the same secret from a file, whatever their release. So this is not
+ * text_line(): a UTF-8 mark is part of the secret, and a NUL ends it. */
+static struct slice secret_line(struct slice bytes)
 {
     size_t len = 0;
-    while (len < text->len && strchr("\r\n", text->data[len]) == NULL)
+    while (len < bytes.len && strchr("\r\n", bytes.data[len]) == NULL)
         len++;
-    return len;
+    return slice_make(bytes.data, len);
 }
 
-/* What has too few bytes before a NUL may be UTF-16, as Windows saves it. All else is taken byte by
- * byte, a mark of UTF-8 too: members have to agree, and earlier versions did so. */
-static void decode(struct buffer *secret)
+/* Random bytes may begin like a mark, so a file is decoded only if its raw first line is too short,
+ * as in UTF-16. Returns 0, or ST_INVALID with `why` if the secret is too short and the file is no
+ * text. */
+static int take_secret(struct slice file, struct buffer *secret, char why[TEXT_WHY_BYTES])
 {
-    BUFFER_AUTO struct buffer room = {0};
-    struct slice text = buffer_slice(secret);
-    if (first_line_bytes(secret) >= CONFIG_CLUSTER_SECRET_BYTES_MIN ||
-        unicode_open(&text, &room) < 0 || room.len == 0)
-        return;
+    BUFFER_AUTO struct buffer text = {0};
+    struct slice line = secret_line(file);
+    if (line.len < CONFIG_CLUSTER_SECRET_BYTES_MIN && text_decode(file, &text, why) == 0)
+        line = secret_line(text_unmarked(buffer_slice(&text)));
     buffer_clear(secret);
-    buffer_append_slice(secret, text);
+    buffer_append_slice(secret, line);
+    return line.len < CONFIG_CLUSTER_SECRET_BYTES_MIN ? text_read(file, &text, why) : 0;
 }
 
-/* The first line. */
-static int read_secret(const char *path, struct buffer *secret)
+static int read_secret(const char *path, struct buffer *file)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -1;
     ssize_t n = 1;
-    buffer_clear(secret);
-    while (n > 0 && secret->len < SECRET_FILE_BYTES_MAX) {
-        n = read(fd, buffer_reserve(secret, SECRET_FILE_BYTES_MAX),
-                 SECRET_FILE_BYTES_MAX - secret->len);
-        secret->len += n > 0 ? (size_t)n : 0;
+    while (n > 0 && file->len < SECRET_FILE_BYTES_MAX) {
+        n = read(fd, buffer_reserve(file, SECRET_FILE_BYTES_MAX),
+                 SECRET_FILE_BYTES_MAX - file->len);
+        file->len += n > 0 ? (size_t)n : 0;
     }
     close(fd);
-    decode(secret);
-    secret->len = first_line_bytes(secret);
     return n < 0 ? -1 : 0;
 }
 
@@ -57,15 +55,22 @@ int peers_options_from(const struct settings *s, struct buffer *secret,
     struct peers_options o = peers_options_default();
     o.secret = slice_str(s->cluster_secret);
     if (s->cluster_secret_file[0] != '\0') {
+        BUFFER_AUTO struct buffer file = {0};
+        char why[TEXT_WHY_BYTES];
         if (o.secret.len > 0) {
             snprintf(error, PEERS_ERROR_BYTES,
                      "cluster-secret and cluster-secret-file are both set: one will do");
             return ST_SETTING;
         }
-        if (read_secret(s->cluster_secret_file, secret) < 0) {
+        if (read_secret(s->cluster_secret_file, &file) < 0) {
             snprintf(error, PEERS_ERROR_BYTES, "can't read cluster-secret-file %s: %m",
                      s->cluster_secret_file);
             return ST_IO; /* its volume may be mounted later */
+        }
+        if (take_secret(buffer_slice(&file), secret, why) < 0) {
+            snprintf(error, PEERS_ERROR_BYTES, "cluster-secret-file %s: %s", s->cluster_secret_file,
+                     why);
+            return ST_SETTING;
         }
         if (secret->len < CONFIG_CLUSTER_SECRET_BYTES_MIN) {
             snprintf(error, PEERS_ERROR_BYTES,

@@ -97,7 +97,7 @@ int server_replace_file(const char *path, struct slice content)
 /* Takes the node's settings after the old file was read. Waiting for the disk may take long:
  * settings taken before might be freed by then, or older than what another rewrite has just
  * written. */
-static int rewrite(const struct server *server)
+static int rewrite(const struct server *server, char why[CONFIG_ERROR_BYTES])
 {
     BUFFER_AUTO struct buffer text = {0};
     MEM_AUTO char *old = NULL;
@@ -108,10 +108,9 @@ static int rewrite(const struct server *server)
     if (st == 0) {
         const struct settings *s =
             __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
-        config_rewrite(s, slice_make(old, old_len), &text);
-        st = server_replace_file(server->settings->file, buffer_slice(&text));
+        st = config_rewrite(s, slice_make(old, old_len), &text, why);
     }
-    return st;
+    return st < 0 ? st : server_replace_file(server->settings->file, buffer_slice(&text));
 }
 
 /* From any thread; one at a time. */
@@ -123,10 +122,12 @@ int server_config_rewrite(void *ctx, char *error, size_t error_bytes)
         snprintf(error, error_bytes, "The server is running without a config file");
         return ST_UNSUPPORTED;
     }
+    char why[CONFIG_ERROR_BYTES] = "";
     pthread_mutex_lock(&lock);
-    int st = rewrite(server);
+    int st = rewrite(server, why);
     pthread_mutex_unlock(&lock);
     if (st < 0)
-        snprintf(error, error_bytes, "Rewriting config file: %s", status_text(st));
+        snprintf(error, error_bytes, "Rewriting config file: %s",
+                 why[0] != '\0' ? why : status_text(st));
     return st;
 }

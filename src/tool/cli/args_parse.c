@@ -8,52 +8,30 @@
 #include <unistd.h>
 
 #include "base/check.h"
-#include "base/first_line.h"
 #include "base/mem.h"
 #include "base/number.h"
-#include "base/unicode.h"
 #include "cli/certs.h"
 #include "cli/verbs.h"
 #include "client/client.h"
 #include "client/options.h"
 #include "client/print.h"
+#include "file/text_file.h"
 #include "transfer/dialect.h"
 
-#define PASSWORD_FILE_BYTES_MAX (4 * (ARGS_PASSWORD_BYTES_MAX + 2)) /* in UTF-32 */
-
-#define KEEP_MAX                1000000
-#define EVERY_MS_MIN            1000
-#define EVERY_MS_MAX            600000
-
-/* Reads a line, or all when the text is not of bytes. What follows the line may be commands that
- * are piped in, so that it is not read. */
-static void read_first_line(FILE *file, struct buffer *out)
-{
-    size_t mark_bytes;
-    setvbuf(file, NULL, _IONBF, 0);
-    for (int c = getc(file); c != EOF && out->len < PASSWORD_FILE_BYTES_MAX; c = getc(file)) {
-        buffer_append_u8(out, (uint8_t)c);
-        if (c == '\n' && unicode_detect(buffer_slice(out), &mark_bytes) <= UNICODE_UTF_8)
-            break;
-    }
-}
+#define KEEP_MAX     1000000
+#define EVERY_MS_MIN 1000
+#define EVERY_MS_MAX 600000
 
 static int read_password_file(const char *path, struct failure *failure, char **ret_password)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return failure_errno(failure, errno, "can't read the password file", path);
-    BUFFER_AUTO struct buffer bytes = {0}, room = {0};
-    read_first_line(file, &bytes);
-    fclose(file);
-    struct slice text = buffer_slice(&bytes);
-    int st = unicode_open(&text, &room);
-    struct slice password = first_line(text);
-    if (st < 0 || password.len == 0 || password.len > ARGS_PASSWORD_BYTES_MAX)
-        return failure_set(failure, ST_INVALID, "the password file %s has %s first line.", path,
-                           st < 0              ? "a damaged"
-                           : password.len == 0 ? "an empty"
-                                               : "too long a");
+    BUFFER_AUTO struct buffer password = {0};
+    char why[TEXT_WHY_BYTES];
+    int st = text_file_first_line(path, ARGS_PASSWORD_BYTES_MAX, &password, why);
+    if (st < 0)
+        return failure_set(failure, st, "can't read the password file %s: %s.", path, why);
+    if (password.len == 0)
+        return failure_set(failure, ST_INVALID, "the password file %s has an empty first line.",
+                           path);
     *ret_password = mem_zalloc(password.len + 1);
     memcpy(*ret_password, password.data, password.len);
     return 0;

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "base/number.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "base/utf8.h"
 #include "cli/args_parse.h"
 #include "cli/cluster_run.h"
@@ -574,14 +574,14 @@ static bool warn_of_bytes(const struct repl *r, struct slice line)
 }
 
 /* The first line: files that hold no commands are piped in, too. */
-static int check_commands(struct slice line, struct failure *failure)
+static int check_commands(const struct input *input, struct slice line, struct failure *failure)
 {
     int st = foreign_check(line, "-", failure);
     if (st == 0 && foreign_is_json(line))
         st = failure_set(failure, ST_UNSUPPORTED,
                          "these are records, not commands: `torc import - --format jsonl` reads "
                          "them.");
-    return st;
+    return st < 0 ? st : input_check_start(input, slice_word(&line), failure);
 }
 
 static int run_pipe(struct repl *r)
@@ -599,9 +599,9 @@ static int run_pipe(struct repl *r)
             continue;
         }
         if (st == 0 && r->line == 1)
-            st = check_commands(line, &failure);
+            st = check_commands(input, line, &failure);
         if (st == 0)
-            line = unicode_unmarked(line);
+            line = text_unmarked(line);
         warned = warned || (st == 0 && warn_of_bytes(r, line));
         if (st == 0)
             more = run_line(r, line);

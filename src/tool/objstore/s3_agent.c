@@ -107,9 +107,9 @@ static int ask(const struct s3_settings *s, uint64_t still_ms_max, struct failur
     if (st == 0)
         st = http_call(http, &request, failure, answer);
     if (st == 0 && answer->status / 100 != 2 && repeats_token(&answer->body, request.headers))
-        s3_token_wipe(&answer->body);
+        buffer_wipe(&answer->body);
     http_free(http);
-    s3_token_wipe(&headers);
+    buffer_wipe(&headers);
     return st;
 }
 
@@ -135,6 +135,6 @@ int s3_agent_keys(const struct s3_settings *s, uint64_t still_ms_max, struct fai
     int st = ask(s, still_ms_max, &why, &answer);
     if (st == 0)
         st = read_answer(&answer, &why, ret_keys);
-    s3_token_wipe(&answer.body);
+    buffer_wipe(&answer.body);
     return st == 0 ? 0 : failure_set(failure, st, S3_AGENT_VARIABLE ": %s", why.text);
 }

@@ -1,7 +1,6 @@
 #include "objstore/s3_settings.h"
 
 #include <ctype.h>
-#include <errno.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -10,9 +9,11 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "file/text_file.h"
 
-#define REGION     "us-east-1" /* the default; non-AWS stores accept or ignore it */
-#define LINE_BYTES 10000       /* more than the longest token */
+#define REGION         "us-east-1" /* the default; non-AWS stores accept or ignore it */
+#define LINE_BYTES     10000       /* more than the longest token */
+#define FILE_BYTES_MAX (16u << 20)
 
 /* A setting, and its position in struct s3_settings. */
 struct field {
@@ -120,15 +121,21 @@ static void find_file(const char *variable, const char *name, struct profile_fil
 static int read_profile(const char *path, bool needed, const char *profile, struct s3_settings *s,
                         struct failure *failure, bool *inout_found)
 {
-    char line[LINE_BYTES], name[64];
+    char line[LINE_BYTES], name[64], why[TEXT_WHY_BYTES];
     bool here = false, below_s3 = false;
-    int st = 0;
-    FILE *file = fopen(path, "re");
-    if (file == NULL) /* which file is missing does not matter, as long as there are keys */
-        return errno == ENOENT || errno == ENOTDIR || !needed
+    struct buffer text = {0};
+    int st = text_file_read(path, FILE_BYTES_MAX, &text, why);
+    /* which file is missing does not matter, as long as there are keys */
+    bool missing = st == ST_NOTFOUND || st == ST_NOTDIR || st == ST_ISDIR;
+    if (st < 0) {
+        buffer_wipe(&text);
+        return missing || (!needed && st != ST_INVALID)
                    ? 0
-                   : failure_errno(failure, errno, "can't read", path);
-    while (st == 0 && fgets(line, sizeof(line), file) != NULL) {
+                   : failure_set(failure, st, "can't read %s: %s.", path, why);
+    }
+    for (struct slice rest = buffer_slice(&text); st == 0 && rest.len > 0;) {
+        struct slice next = text_line(&rest);
+        snprintf(line, sizeof(line), "%.*s", (int)next.len, (const char *)next.data);
         if (line[0] == '[') {
             here = is_profile(line, profile);
             below_s3 = false;
@@ -146,7 +153,7 @@ static int read_profile(const char *path, bool needed, const char *profile, stru
                 st = set(s, &fields[i], path, trim(equals + 1), failure);
     }
     explicit_bzero(line, sizeof(line));
-    fclose(file);
+    buffer_wipe(&text);
     return st;
 }
 

@@ -56,8 +56,8 @@ int s3_sts_keys(struct http *http, const struct s3_settings *s, uint64_t still_m
         st = http_call(http, &request, failure, &answer);
     if (st == 0)
         st = read_answer(url, &answer, failure, ret_keys);
-    s3_token_wipe(&token);
-    s3_token_wipe(&form);
-    s3_token_wipe(&answer.body);
+    buffer_wipe(&token);
+    buffer_wipe(&form);
+    buffer_wipe(&answer.body);
     return st;
 }

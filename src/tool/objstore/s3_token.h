@@ -8,5 +8,3 @@
 /* Appends the file's text, without white space at its end. `kind` names the token in errors, which
  * are ST_DENIED. */
 int s3_token_read(const char *kind, const char *path, struct failure *failure, struct buffer *out);
-/* Overwrites and frees a buffer that holds a token or keys. */
-void s3_token_wipe(struct buffer *b);

@@ -1,11 +1,10 @@
 #include "objstore/store_key.h"
 
-#include <errno.h>
 #include <sodium.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"
+#include "file/text_file.h"
 
 #define CONTEXT     "torcbkup" /* key derivation context */
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
@@ -18,18 +17,18 @@ enum derived { KEY_OBJECTS = 1, KEY_NAMES, KEY_CHECK };
 
 int store_key_read(const char *path, struct failure *failure, struct store_key *ret_key)
 {
-    char text[2 * STORE_KEY_BYTES + 3] = "";
+    struct buffer text = {0};
+    char why[TEXT_WHY_BYTES];
     uint8_t master[STORE_KEY_BYTES], check[STORE_CHECK_CHARS / 2];
-    size_t len = 0;
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return failure_errno(failure, errno, "can't read the key file", path);
-    size_t read = fread(text, 1, sizeof(text) - 1, file);
-    fclose(file);
-    read = strcspn(text, "\r\n") < read ? strcspn(text, "\r\n") : read;
-    if (sodium_init() < 0 || read != 2 * STORE_KEY_BYTES ||
-        sodium_hex2bin(master, sizeof(master), text, read, NULL, &len, NULL) != 0 ||
-        len != sizeof(master))
+    const size_t digits = 2 * sizeof(master);
+    int st = text_file_first_line(path, digits, &text, why);
+    bool is_key =
+        text.len == digits && sodium_init() >= 0 &&
+        sodium_hex2bin(master, sizeof(master), (char *)text.data, digits, NULL, NULL, NULL) == 0;
+    buffer_wipe(&text);
+    if (st < 0 && st != ST_LIMIT)
+        return failure_set(failure, st, "can't read the key file %s: %s.", path, why);
+    if (!is_key)
         return failure_set(failure, ST_INVALID,
                            "the key file %s has to hold 64 hexadecimal digits. "
                            "`openssl rand -hex 32 > FILE` makes one: keep a copy elsewhere.",
@@ -39,7 +38,6 @@ int store_key_read(const char *path, struct failure *failure, struct store_key *
     crypto_kdf_derive_from_key(check, sizeof(check), KEY_CHECK, CONTEXT, master);
     sodium_bin2hex(ret_key->check, sizeof(ret_key->check), check, sizeof(check));
     sodium_memzero(master, sizeof(master));
-    sodium_memzero(text, sizeof(text));
     return 0;
 }
 

@@ -9,7 +9,7 @@
 #include "base/json_text.h"
 #include "base/number.h"
 #include "base/plural.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "client/moment.h"
 #include "transfer/label.h"
 
@@ -218,7 +218,7 @@ bool csv_row_is_header(const struct csv_columns *columns, const struct csv_row *
         return false;
     for (size_t i = 0; i < row->count; i++) {
         struct slice text = csv_field(row, i);
-        if (!slice_equal(i == 0 ? unicode_unmarked(text) : text, csv_field(names, i)) ||
+        if (!slice_equal(i == 0 ? text_unmarked(text) : text, csv_field(names, i)) ||
             row->in_quotes[i] != names->in_quotes[i])
             return false;
     }

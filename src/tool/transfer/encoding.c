@@ -1,17 +1,14 @@
 #include "transfer/encoding.h"
 
-#include <errno.h>
-#include <iconv.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/unicode.h"
+#include "base/text.h"
 
-#define ROOM_BYTES (64u << 10) /* output space for one iconv() call */
-#define KEPT_BYTES 16          /* longer than any character of any encoding */
+#define ROOM_BYTES 64 /* output space for the characters that iconv holds back */
+#define KEPT_BYTES 16 /* longer than any character of any encoding */
 
 struct decoder {
-    enum unicode_form form; /* UNICODE_UNSEEN: decode with iconv */
     iconv_t iconv;
     char *name;
     uint8_t kept[KEPT_BYTES];
@@ -20,14 +17,12 @@ struct decoder {
 
 int decoder_create(const char *encoding, struct failure *failure, struct decoder **ret_decoder)
 {
-    enum unicode_form form = unicode_find(encoding);
-    iconv_t handle = form == UNICODE_UNSEEN ? iconv_open("UTF-8", encoding) : NULL;
+    iconv_t handle = iconv_open("UTF-8", encoding);
     if (handle == (iconv_t)-1) /* NOLINT: as iconv_open(3) says it */
         return failure_set(
             failure, ST_INVALID,
             "the encoding \"%s\" is not known here; `iconv -l` lists those that are.", encoding);
     struct decoder *d = mem_zalloc(sizeof(*d));
-    d->form = form;
     d->iconv = handle;
     d->name = mem_strdup(encoding);
     *ret_decoder = d;
@@ -38,8 +33,7 @@ void decoder_free(struct decoder *d)
 {
     if (d == NULL)
         return;
-    if (d->form == UNICODE_UNSEEN)
-        iconv_close(d->iconv);
+    iconv_close(d->iconv);
     free(d->name);
     free(d);
 }
@@ -53,19 +47,7 @@ static int refuse(const struct decoder *d, const uint8_t *at, struct failure *fa
 /* Converts what it can; *in becomes the rest. 0, or ST_INVALID. */
 static int convert(struct decoder *d, struct slice *in, struct buffer *out, struct failure *failure)
 {
-    if (d->form != UNICODE_UNSEEN)
-        return unicode_decode(d->form, in, out) < 0 ? refuse(d, in->data, failure) : 0;
-    char *from = (char *)(uintptr_t)in->data; /* iconv(3) does not write there */
-    size_t left = in->len;
-    int err = E2BIG;
-    while (left > 0 && err == E2BIG) {
-        char *to = (char *)buffer_reserve(out, ROOM_BYTES);
-        size_t room = ROOM_BYTES;
-        err = iconv(d->iconv, &from, &left, &to, &room) == (size_t)-1 ? errno : 0;
-        out->len += ROOM_BYTES - room;
-    }
-    *in = slice_make(from, left);
-    return err == EILSEQ ? refuse(d, in->data, failure) : 0;
+    return text_convert(d->iconv, in, out) < 0 ? refuse(d, in->data, failure) : 0;
 }
 
 int decoder_feed(struct decoder *d, struct slice in, bool last, struct buffer *out,
@@ -94,7 +76,7 @@ int decoder_feed(struct decoder *d, struct slice in, bool last, struct buffer *o
     }
     if (last && d->kept_bytes > 0)
         return failure_set(failure, ST_INVALID, "the last character is cut off (%s)", d->name);
-    if (!last || d->form != UNICODE_UNSEEN)
+    if (!last)
         return 0;
     char *to = (char *)buffer_reserve(out, ROOM_BYTES); /* flush iconv's pending characters */
     size_t room = ROOM_BYTES;

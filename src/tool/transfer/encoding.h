@@ -1,5 +1,4 @@
-/* Converts text from any encoding to UTF-8, in chunks. A text's first bytes may reveal a Unicode
- * encoding (base/unicode.h). A code page must be given, by a name that iconv(3) knows. */
+/* Converts text to UTF-8 in chunks, from an encoding that iconv(3) knows by name. */
 #pragma once
 
 #include <stdbool.h>

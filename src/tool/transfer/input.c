@@ -10,7 +10,7 @@
 
 #include "base/buffer.h"
 #include "base/mem.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "base/utf8.h"
 #include "client/interrupt.h"
 #include "transfer/encoding.h"
@@ -136,7 +136,7 @@ static int read_some(struct input *in, struct buffer *to, struct failure *failur
 static int choose_encoding(struct input *in, struct slice head, struct failure *failure)
 {
     in->any_bytes = in->encoding != NULL && strcasecmp(in->encoding, "bytes") == 0;
-    const char *shown = unicode_name(unicode_detect(head, &in->mark_bytes));
+    const char *shown = text_mark(head, &in->mark_bytes);
     if (in->mark_bytes == 0 && in->encoding != NULL)
         shown = in->encoding;
     if (in->any_bytes && shown != NULL && strcmp(shown, "UTF-8") != 0) {
@@ -152,7 +152,7 @@ static int choose_encoding(struct input *in, struct slice head, struct failure *
 static int start(struct input *in, struct failure *failure)
 {
     int st = 0;
-    while (st == 0 && !in->at_end && in->raw.len < UNICODE_HEAD_BYTES &&
+    while (st == 0 && !in->at_end && in->raw.len < TEXT_MARK_BYTES_MAX &&
            (in->raw.len < 2 || memchr(in->raw.data, '\n', in->raw.len) == NULL))
         st = read_some(in, &in->raw, failure);
     if (st == 0)
@@ -262,6 +262,17 @@ static int check_text(struct slice text, bool last, size_t *ret_valid, uint64_t 
     return failure_set(why, ST_INVALID, "the byte 0x%02x is not UTF-8 text", rest.data[0]);
 }
 
+int input_check_start(const struct input *in, struct slice start, struct failure *failure)
+{
+    if (in->encoding != NULL || in->mark_bytes > 0 || start.len == 0 ||
+        memchr(start.data, '\0', start.len) == NULL)
+        return 0;
+    return failure_set(failure, ST_INVALID,
+                       "%s has a NUL byte in line 1. For UTF-16 without a byte-order mark, say "
+                       "--encoding utf-16le or utf-16be; --encoding bytes takes it as it is.",
+                       in->path);
+}
+
 int input_check(struct input *in, struct failure *failure)
 {
     struct failure why = {0};
@@ -271,6 +282,9 @@ int input_check(struct input *in, struct failure *failure)
     int st = input_beginning(in, failure, &text);
     if (st < 0 || in->any_bytes)
         return st;
+    struct slice rest = text;
+    if (input_check_start(in, text_line(&rest), failure) < 0)
+        return ST_INVALID;
     if (!S_ISREG(in->stat.st_mode)) {
         st = check_text(text, in->at_end, &valid, &line, &why);
         return st < 0 ? refuse_bytes(in, line, why.text, failure) : 0;

@@ -21,7 +21,7 @@
 
 struct input;
 
-/* "-" is the standard input. `encoding`: as iconv(3) has it; NULL: what the file's beginning shows,
+/* "-" is the standard input. `encoding`: as iconv(3) has it; NULL: what a byte-order mark says,
  * else UTF-8; "bytes": as it is, whatever it holds. */
 int input_open(const char *path, const char *encoding, struct failure *failure,
                struct input **ret_input);
@@ -41,6 +41,9 @@ bool input_is_whole(const struct input *input); /* all of the file is in what th
 /* Looks through the file, as far as that is quick, for bytes that are no text of its encoding:
  * ST_INVALID. Of a pipe, through its beginning. */
 int input_check(struct input *input, struct failure *failure);
+/* Returns ST_INVALID if `start`, a part of the first line, has a NUL and nothing names the
+ * encoding. Later NULs are data. input_check() checks the whole first line. */
+int input_check_start(const struct input *input, struct slice start, struct failure *failure);
 
 /* How the text is cut into records, by the fields of *records that say it but `cr`, which the text
  * shows. Lines, unless this is called, right after opening. */

@@ -6,7 +6,7 @@
 
 #include "base/base64.h"
 #include "base/json_text.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "transfer/json_rows.h"
 #include "transfer/json_scan.h"
 #include "transfer/label.h"
@@ -362,7 +362,7 @@ int jsonl_parse(struct slice text, const struct entry_fields *fields, struct ent
     struct line_fields line = {.fields = fields, .entry = entry};
     entry_clear(entry);
     role_map_init(&line.map);
-    text = trim(unicode_unmarked(text));
+    text = trim(text_unmarked(text));
     int st = json_scan(text, on_field, &line, failure);
     if (st == 0)
         st = check_rivals(&line, failure);

@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/unicode.h"
+#include "base/text.h"
 #include "transfer/csv.h"
 #include "transfer/dialect.h"
 #include "transfer/foreign.h"
@@ -167,7 +167,7 @@ static int begin_csv(struct source *s, struct slice beginning, struct failure *f
                                             .tabs = s->format == FILE_TSV,
                                             .whole = input_is_whole(s->input)};
     uint64_t line;
-    int st = dialect_choose(unicode_unmarked(beginning), &options, &s->fields, &dialect, failure);
+    int st = dialect_choose(text_unmarked(beginning), &options, &s->fields, &dialect, failure);
     if (st < 0)
         return st;
     s->records = (struct records){.kind = dialect.no_quotes ? RECORDS_LINES : RECORDS_CSV,
@@ -181,7 +181,7 @@ static int begin_csv(struct source *s, struct slice beginning, struct failure *f
     if (options.no_header)
         record = (struct slice){0};
     return st < 0 ? st
-                  : csv_read_columns(unicode_unmarked(record), s->records.separator, &s->fields,
+                  : csv_read_columns(text_unmarked(record), s->records.separator, &s->fields,
                                      &s->columns, failure);
 }
 

@@ -189,7 +189,7 @@ static void test_likely_mistakes_keep_their_meaning_and_get_a_warning(void **sta
         assert_int_equal(warning != NULL, rows[i].warning != NULL);
         assert_true(warning == NULL ||
                     (strstr(warning, rows[i].warning) && !strstr(warning, "secret")));
-        config_rewrite(s, slice_str(rows[i].line), &out);
+        assert_int_equal(config_rewrite(s, slice_str(rows[i].line), &out, error), 0);
         assert_int_equal(config_parse_file(again, "f", buffer_slice(&out), error), 0);
         assert_string_equal(again->password, rows[i].value);
         assert_int_equal(again->notes.warnings.len, 0);
@@ -341,7 +341,7 @@ static void test_file(void **state)
 /* What is ASCII in `text`, with `mark`, in units of 2 or 4 bytes. */
 static void widen(const char *mark, size_t unit, bool little, const char *text, struct buffer *out)
 {
-    buffer_append(out, mark, mark[0] == '\0' && unit == 2 ? 0 : unit);
+    buffer_append(out, mark, unit);
     for (; *text != '\0'; text++) {
         for (size_t i = 0; i < unit; i++)
             buffer_append_u8(out, i == (little ? 0 : unit - 1) ? (uint8_t)*text : 0);
@@ -356,7 +356,7 @@ static void check_two_settings(struct slice text)
     assert_int_equal(s->max_clients, 500);
     assert_int_equal(s->port, 7);
     BUFFER_AUTO struct buffer out = {0};
-    config_rewrite(s, text, &out);
+    assert_int_equal(config_rewrite(s, text, &out, error), 0);
     assert_int_equal(config_parse_file(again, "f", buffer_slice(&out), error), 0);
     assert_int_equal(again->max_clients, 500);
     settings_unref(again);
@@ -371,6 +371,7 @@ static void test_file_as_saved(void **state)
         "\xef\xbb\xbfmax-clients = 500\r\nport = 7  \t\r\n",
         "# Our server\rmax-clients = 500 \rport = 7\r",
         "max-clients = 500\r\n\r\nport = 7",
+        "# Our server\rmax-clients = 500\rport = 7\n",           /* CR, and an editor added an LF */
         "\xef\xbb\xbfmax-clients = 500\r\n\xef\xbb\xbfport = 7", /* of two files */
         "max-clients\xc2\xa0=\xc2\xa0"
         "500\xc2\xa0 \nport = 7",
@@ -379,7 +380,7 @@ static void test_file_as_saved(void **state)
         check_two_settings(slice_str(texts[i]));
 }
 
-/* "Unicode" of Windows, with a byte-order mark and without; CONFIG REWRITE makes UTF-8 of it. */
+/* "Unicode" of Windows, with a byte-order mark; CONFIG REWRITE makes UTF-8 of it. */
 static void test_file_of_wide_characters(void **state)
 {
     static const char text[] = "# Our server\r\nmax-clients = 500\r\nport = 7\r\n";
@@ -388,27 +389,32 @@ static void test_file_of_wide_characters(void **state)
         size_t unit;
         bool little;
     } forms[] = {
-        {"\xff\xfe", 2, true}, {"\xfe\xff", 2, false},  {"", 2, true},
-        {"", 2, false},        {"\xff\xfe\0", 4, true}, {"\0\0\xfe\xff", 4, false},
+        {"\xff\xfe", 2, true},
+        {"\xfe\xff", 2, false},
+        {"\xff\xfe\0", 4, true},
+        {"\0\0\xfe\xff", 4, false},
     };
     for (size_t i = 0; i < ARRAY_SIZE(forms); i++) {
         BUFFER_AUTO struct buffer wide = {0}, out = {0};
         widen(forms[i].mark, forms[i].unit, forms[i].little, text, &wide);
         check_two_settings(buffer_slice(&wide));
         struct settings *s = settings_new();
-        config_rewrite(s, buffer_slice(&wide), &out);
+        assert_int_equal(config_rewrite(s, buffer_slice(&wide), &out, error), 0);
         assert_memory_equal(out.data, text, strlen("# Our server"));
         settings_unref(s);
     }
-    /* cut off in a character, a lone surrogate, and no mark before what is not Latin */
+    /* cut off in a character, a lone surrogate, and no mark */
     static const char damaged[][7] = {"\xff\xfep\0o", "\xff\xfe#\0\0\xdc", "#\0\x16\x04\n\0"};
     static const size_t lengths[] = {5, 6, 6};
     for (size_t i = 0; i < ARRAY_SIZE(damaged); i++) {
         struct settings *s = settings_new();
         assert_int_equal(config_parse_file(s, "f", slice_make(damaged[i], lengths[i]), error),
                          ST_INVALID);
-        assert_non_null(strstr(error, "f: the file seems to be UTF-16"));
-        assert_non_null(strstr(error, "save it again as UTF-8"));
+        assert_non_null(strstr(error, "UTF-16"));
+        assert_non_null(strstr(error, "as UTF-8"));
+        BUFFER_AUTO struct buffer out = {0};
+        assert_int_equal(config_rewrite(s, slice_make(damaged[i], lengths[i]), &out, error),
+                         ST_INVALID);
         settings_unref(s);
     }
 }
@@ -512,7 +518,7 @@ static void test_rewrite_keeps_lines_and_reads_back(void **state)
     assert_int_equal(load(s, text, NULL, NULL, NULL, NULL), 0);
     assert_int_equal(set(s, "maxclients", "4"), 0);
     assert_int_equal(set(s, "password", " a\"b\\\n"), 0);
-    config_rewrite(s, slice_str(text), &out);
+    assert_int_equal(config_rewrite(s, slice_str(text), &out, error), 0);
     buffer_append_u8(&out, 0);
     assert_string_equal((char *)out.data, "# mine\nport = 7\n\nmax-clients = 4\n"
                                           "# Written by CONFIG REWRITE\n"

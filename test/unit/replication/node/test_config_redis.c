@@ -169,7 +169,7 @@ static void test_rewrite_changes_only_what_was_set(void **state)
                      0);
     for (int round = 0; round < 2; round++) {
         BUFFER_AUTO struct buffer out = {0};
-        config_rewrite(s, slice_str(round == 0 ? text : after), &out);
+        assert_int_equal(config_rewrite(s, slice_str(round == 0 ? text : after), &out, error), 0);
         buffer_append_u8(&out, 0);
         assert_string_equal((const char *)out.data, after);
     }

@@ -637,6 +637,47 @@ static void test_settings(void **state)
     settings_unref(s);
 }
 
+/* The expected secrets are those that release 0.7.0 derives. Members must agree on them. */
+static void test_secret_bytes(void **state)
+{
+#define BYTES(literal)                                  \
+    {                                                   \
+        (const uint8_t *)(literal), sizeof(literal) - 1 \
+    }
+#define PLAIN "sixteen bytes !!"
+#define WIDE  "s\0i\0x\0t\0e\0e\0n\0 \0b\0y\0t\0e\0s\0 \0!\0!\0"
+    static const struct {
+        struct slice file;
+        const char *secret, *error;
+    } cases[] = {
+        {BYTES("\xef\xbb\xbf" PLAIN "\r\n"), "\xef\xbb\xbf" PLAIN, NULL},
+        {BYTES(PLAIN "\rmore"), PLAIN, NULL},
+        {BYTES(PLAIN "\0more"), PLAIN, NULL},
+        {BYTES("\xff\xfe" PLAIN), "\xff\xfe" PLAIN, NULL}, /* random bytes that begin like a mark */
+        {BYTES("\xff\xfe\xff\xfe" WIDE), PLAIN, NULL},
+        {BYTES("\xff\xfe" WIDE "\0\0x\0"), PLAIN, NULL},
+        {BYTES("\xff\xfe" WIDE "x"), NULL, "damaged"},
+        {BYTES(WIDE), NULL, "UTF-16 without a byte-order mark"}, /* 0.7.0 guessed the encoding */
+    };
+    char error[PEERS_ERROR_BYTES], path[] = "/tmp/torc-secret-XXXXXX";
+    int fd = mkstemp(path);
+    struct settings *s = settings_new();
+    assert_int_equal(set(s, "cluster-secret-file", path), 0);
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        BUFFER_AUTO struct buffer secret = {0};
+        struct peers_options o;
+        assert_int_equal(ftruncate(fd, 0), 0);
+        assert_int_equal(pwrite(fd, cases[i].file.data, cases[i].file.len, 0), cases[i].file.len);
+        int st = peers_options_from(s, &secret, &o, error);
+        assert_int_equal(st, cases[i].secret != NULL ? 0 : ST_SETTING);
+        assert_true(st == 0 ? slice_equal(o.secret, slice_str(cases[i].secret))
+                            : strstr(error, cases[i].error) != NULL);
+    }
+    close(fd);
+    unlink(path);
+    settings_unref(s);
+}
+
 /* A link-local address means nothing without its interface. */
 static void check_link_local(void)
 {
@@ -705,6 +746,7 @@ static void test_addresses(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_secret_bytes),
         cmocka_unit_test(test_addresses),
         cmocka_unit_test(test_settings),
         cmocka_unit_test(test_start_refuses),
