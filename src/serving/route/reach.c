@@ -43,7 +43,6 @@
 #include "route/txn/txn.h"
 #include "route/txn/txn_hints.h"
 #include "store/engine_keyspaces.h"
-#include "wire/version.h"
 
 /* Who answers pings is there: what it owes was lost, or takes long. Whether any is to be pinged on.
  */
@@ -409,19 +408,6 @@ static void events_bring(struct front *f)
     cluster_propose(f->shard, &b->proposal, buffer_slice(&bytes));
 }
 
-static uint64_t features_of(const struct cluster_view *view)
-{
-    const struct ring_map *map = cluster_state_map(view->state);
-    uint64_t features = UINT64_MAX;
-    unsigned count = 0;
-    const struct ring_member *members = map != NULL ? ring_map_members(map, &count) : NULL;
-    for (unsigned i = 0; i < count; i++) {
-        const struct cluster_member *m = cluster_state_member(view->state, members[i].id);
-        features &= m != NULL ? m->features : 0;
-    }
-    return features;
-}
-
 /* Apart, so that a look saves no registers for it. */
 static __attribute__((noinline)) bool follow_view(struct front *f)
 {
@@ -444,7 +430,6 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     }
     r->self = view->self;
     events_follow(f, view->state);
-    r->features = features_of(view);
     spaces_follow(f, view);
     reshard_follow_view(r);
     if (first)

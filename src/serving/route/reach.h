@@ -93,7 +93,6 @@ struct reach {
     bool users_asked;    /* the node's users are being proposed */
     bool users_first;    /* this node was the cluster's only member */
     uint64_t self;
-    uint64_t features; /* of wire/version.h, a bit each: those that all members know */
     struct machine_spaces spaces;
     uint64_t quorum;                             /* databases of MODE QUORUM: a bit each */
     struct cluster_numbers numbers[NODE_SPACES]; /* of those */
