@@ -330,13 +330,6 @@ static inline struct cluster_result mark(struct rig *r, unsigned at, uint64_t no
 }
 
 /* Keyspaces may have other numbers of replicas than the first one from now on. */
-static inline void layers_on(struct rig *r, unsigned at)
-{
-    const struct cluster_command c = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_LAYERS}};
-    assert_int_equal(command(r, at, &c).st, 0);
-}
-
 /* Its number. */
 static inline uint32_t create_strong(struct rig *r, unsigned at, const char *name, uint8_t replicas)
 {

@@ -150,7 +150,6 @@ static struct cluster *refuse_once(struct cluster_proposal *p)
     for (unsigned i = 1; i <= 3; i++)
         node_start(&rig, i, 3, true);
     settle(&rig, 3, 20000);
-    layers_on(&rig, 1);
     struct net_rates rates = *net_rates(rig.net);
     rates.loss_permille = 0;
     net_set_rates(rig.net, &rates);

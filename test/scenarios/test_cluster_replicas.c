@@ -207,7 +207,6 @@ static void test_moves_before_it_begins(void **state)
     for (unsigned i = 1; i <= 3; i++)
         node_start(&rig, i, 3, true);
     settle(&rig, 3, 20000);
-    layers_on(&rig, 1);
     unsigned leader = (unsigned)cluster_log_leader(cluster_sim_host(&rig.sim, 1)->cluster);
     unsigned still = leader % 3 + 1;
     process_pause(rig.sim.p[still], 1500000);
@@ -239,7 +238,6 @@ static void test_created_again(void **state)
         node_start(&rig, i, 3, true);
     settle(&rig, 3, 20000);
     unsigned leader = (unsigned)cluster_log_leader(cluster_sim_host(&rig.sim, 1)->cluster);
-    layers_on(&rig, leader);
     for (unsigned i = 0; i < 3; i++) {
         uint32_t made = create_strong(&rig, leader, "two", 2);
         took_ms[i] = settle(&rig, 3, 60000);
@@ -520,7 +518,6 @@ static void test_leaderless_is_told(void **state)
         cluster_sim_host(&rig.sim, i)->cluster->options.sizes_us = 1000000;
     unsigned leader = (unsigned)cluster_log_leader(cluster_sim_host(&rig.sim, 1)->cluster);
     unsigned dead = leader % 3 + 1, other = dead % 3 + 1;
-    layers_on(&rig, leader);
     create_strong(&rig, leader, "two", 2);
     settle(&rig, 3, 20000);
     rig_run(&rig, 6000);

@@ -135,7 +135,6 @@ static unsigned told_leaderless(unsigned i, unsigned place)
 static void test_leaderless_told_by_who_is_cut_off(void **state)
 {
     three_start(51);
-    layers_on(&rig, 1);
     create_strong(&rig, 1, "two", 2);
     settle(&rig, 3, 20000);
     const struct ring_map *map = cluster_state_map(cluster_sim_newest(&rig.sim));

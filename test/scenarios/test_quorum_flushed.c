@@ -72,6 +72,24 @@ static void test_emptied_while_apart(void **state)
     }
 }
 
+/* Its stamp would be wrong, and without one the flush would take all that a cut-off node writes. */
+static void test_no_flush_by_a_wrong_clock(void **state)
+{
+    rig_start_quorum(&rig, 58, 3);
+    struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 2);
+    client_expect(c, "SET a 1", "+OK\r\n");
+    sim_clock_step(process_clock(rig.p[1]), world_now_us(rig.world), -3600000000);
+    process_die(rig.p[3], PROCESS_KILL);
+    rig_run(&rig, 100000000);
+    client_expect(c, "FLUSHDB",
+                  "-CLOCKSKEW a flush of a quorum keyspace needs the time, and no majority has "
+                  "confirmed this node's clock: use another node, or try again\r\n");
+    client_expect(d, "AT one GET a", "$1\r\n1\r\n");
+    client_free(c);
+    client_free(d);
+    rig_end(&rig);
+}
+
 /* Writes that survive a flush are merged with the other nodes' writes since then, and the rest is
  * deleted from all disks. This holds even if the isolated node crashes or misses several
  * flushes. */
@@ -518,6 +536,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_emptied_while_apart),
+        cmocka_unit_test(test_no_flush_by_a_wrong_clock),
         cmocka_unit_test(test_outlived),
         cmocka_unit_test(test_outlived_unheard),
         cmocka_unit_test(test_forgotten_flush),

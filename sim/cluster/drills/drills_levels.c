@@ -285,7 +285,6 @@ void drills_flush_decided(struct drill *d)
 void drills_flush_merged(struct drill *d)
 {
     struct drill_client *apart = drill_connect(d, d->owner[0]), *c = drill_connect(d, d->owner[1]);
-    drill_expect(c, "CLUSTER SET flush-stamps yes", "OK");
     drill_expect(c, "AT all SET @old 1", "OK");
     isolate_known(d, d->owner[0]);
     drill_await(c, "FLUSHDB", "OK");

@@ -83,7 +83,6 @@ struct cluster_values {
     uint64_t done;
     uint32_t wrote, read; /* a bit for each node that served a write or read since the mark */
     bool made, rests;
-    bool stamps; /* flush-stamps is on: writes made long after a flush survive it */
 };
 
 static struct world *world_of(const struct client *c)
@@ -279,11 +278,9 @@ static void ask(struct client *c)
     c->value = &c->of->clients[c->owner].values[c->key];
     if (!c->of->made) {
         c->ask = ASK_MAKE;
-        cluster_conn_say(asks(c, 3), c->id,
+        cluster_conn_say(asks(c, 2), c->id,
                          "CLUSTER SET quorum-keyspaces yes\r\n"
-                         "CLUSTER SET flush-stamps %s\r\n"
-                         "KEYSPACE CREATE " CLUSTER_VALUES_SPACE " MODE QUORUM REPLICAS 3\r\n",
-                         c->of->stamps ? "yes" : "no");
+                         "KEYSPACE CREATE " CLUSTER_VALUES_SPACE " MODE QUORUM REPLICAS 3\r\n");
     } else if (flush_due(c->of)) {
         c->ask = ASK_USE; /* must succeed first, or FLUSHDB would hit another keyspace */
         cluster_conn_say(asks(c, 1), c->id, USE);
@@ -446,7 +443,6 @@ struct cluster_values *cluster_values_new(struct cluster_sim *s)
     v->random = world_prng(s->world, "cluster values", 0);
     v->flush_random = world_prng(s->world, "cluster values flushed", 0);
     v->flush.left = prng_below(&v->flush_random, 2) == 0 ? FLUSHES_MAX : 0;
-    v->stamps = prng_below(&v->flush_random, 2) == 0;
     for (unsigned i = 0; i < CLUSTER_VALUES_CLIENTS; i++) {
         struct client *c = &v->clients[i];
         c->of = v;

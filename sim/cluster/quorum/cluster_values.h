@@ -14,8 +14,7 @@
  *
  * In half of the runs clients sometimes flush the keyspace, which counts as a DEL of each key.
  * Writes acknowledged before the flush never reappear, and writes after its reply stay. Requests
- * concurrent with a flush are not checked for order. An unanswered flush is retried. The setting
- * flush-stamps is random, too.
+ * concurrent with a flush are not checked for order. An unanswered flush is retried.
  *
  * After healing, all replicas must have the same records.
  *

@@ -13,8 +13,7 @@
 #define ONE_IN   3       /* only one run in this many has the drill, as it is slow */
 #define KEYS     CLUSTER_TALK_KEYS
 #define SPACE    "outlive"
-#define CREATE \
-    "CLUSTER SET flush-stamps yes\r\nKEYSPACE CREATE " SPACE " MODE QUORUM REPLICAS 3\r\n"
+#define CREATE   "KEYSPACE CREATE " SPACE " MODE QUORUM REPLICAS 3\r\n"
 
 static uint64_t now_us(const struct quorum_outlive *o)
 {

@@ -64,6 +64,7 @@ bool unconfirmed_is_gated(const struct call *c)
     const struct command *cmd = c->command;
     return depends_on_state(c) && !unconfirmed_logs_in(c) &&
            (cmd->group != GROUP_CLUSTER || cmd->does == DO_cluster_set ||
+            cmd->does == DO_cluster_acceptloss || cmd->does == DO_cluster_rebuild ||
             strncmp(cmd->name, "keyspace|", strlen("keyspace|")) == 0);
 }
 

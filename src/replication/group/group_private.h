@@ -563,7 +563,6 @@ uint64_t groups_paced_us(const struct groups *gs); /* it comes then; UINT64_MAX:
 /* The steps that a snapshot and a repair share. After the last one the rows are at `index`. */
 void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offset,
                      struct slice data);
-bool group_row_has_field_ttls(const struct record *record); /* for engine_install_options */
 void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t index,
                        uint64_t index_term, const struct raft_config *config);
 void group_rows_replaced(struct group *g, uint64_t index);

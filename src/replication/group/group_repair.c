@@ -234,7 +234,7 @@ static void take_rows(struct group *g, struct group_repair *x, const struct mess
         return;
     }
     const struct engine_install_options options = {.partition = g->partition,
-                                                   .has_field_ttls = group_row_has_field_ttls,
+                                                   .has_field_ttls = shard_row_has_field_ttls,
                                                    .done = on_step,
                                                    .ctx = x};
     if (x->rows == NULL)

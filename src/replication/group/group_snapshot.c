@@ -19,7 +19,6 @@
 #include "group/group_repair.h"
 #include "node/node.h"
 #include "node/shares.h"
-#include "types/head.h"
 
 #define META_FORMAT     1
 #define META_HEAD_BYTES (1 + 8 + 8)
@@ -56,11 +55,6 @@ void group_rows_feed(struct group *g, struct engine_install *rows, uint64_t offs
     if (offset == 0 && data.len > 0 && data.data[0] == EXPORT_FORMAT_UPGRADED)
         shard_upgrade_directory(g->shard);
     engine_install_feed(rows, data);
-}
-
-bool group_row_has_field_ttls(const struct record *record)
-{
-    return record_typed(record) && head_due_ms(record->value) != 0;
 }
 
 void group_rows_finish(struct group *g, struct engine_install *rows, uint64_t index,
@@ -160,7 +154,7 @@ static struct group_install *install_create(struct group *g, uint64_t from,
     const struct engine_install_options options = {
         .partition = g->partition,
         .keep_rows = PLANTED(install_keeps_old_rows),
-        .has_field_ttls = group_row_has_field_ttls,
+        .has_field_ttls = shard_row_has_field_ttls,
         .done = install_step,
         .ctx = x,
     };

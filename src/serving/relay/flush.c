@@ -34,9 +34,8 @@
  * off stamps with the time from before the boot (groups_stamp_ms()), so the flush deletes all that
  * it writes until it reaches another node.
  *
- * A flush without a stamp deletes everything that a node writes before it learns of the flush. A
- * proposer gives no stamp if it does not know the time: its clock disagrees with the others, or it
- * has not received theirs yet.
+ * A node that does not know the time refuses the flush: without a stamp it would delete everything
+ * that a cut-off node writes before it learns of it.
  *
  * The cluster log flushes one keyspace or all. So a FLUSHALL that spares one (access/permit.h)
  * proposes a flush for each of the others in turn, and then closes them together.
@@ -353,6 +352,24 @@ static struct flush *begin(struct call *c, const struct cluster_command *command
     return x;
 }
 
+static bool needs_stamp(const struct call *c)
+{
+    uint64_t quorum = c->front->reach->quorum;
+    return c->command->does == DO_flushall
+               ? quorum != 0
+               : c->command->does == DO_flushdb && (quorum >> c->db & 1);
+}
+
+static uint64_t stamp_now(const struct call *c)
+{
+    return quorums_flush_stamp(c->shard->node->groups[c->shard->id]);
+}
+
+bool route_flush_awaits_time(const struct call *c)
+{
+    return needs_stamp(c) && c->front->reach->view->clock_ok && stamp_now(c) == 0;
+}
+
 static void flush(struct call *c, bool all)
 {
     const struct reach *r = c->front->reach;
@@ -366,9 +383,13 @@ static void flush(struct call *c, bool all)
     for (unsigned db = 0; all && db < NODE_SPACES; db++)
         if (r->spaces.keyspace[db] != 0)
             dbs |= UINT64_C(1) << db;
+    uint64_t stamp = needs_stamp(c) ? stamp_now(c) : 0;
+    if (stamp == 0 && needs_stamp(c)) {
+        reply_error(c, "CLOCKSKEW a flush of a quorum keyspace needs the time, and no majority has "
+                       "confirmed this node's clock: use another node, or try again");
+        return;
+    }
     session_touch_all(c->session, UINT64_C(1) << c->db);
-    uint64_t stamp =
-        (r->quorum & dbs) != 0 ? quorums_flush_stamp(c->shard->node->groups[c->shard->id]) : 0;
     const struct cluster_command command = flush_command(keyspace, epoch, stamp);
     const struct flush_request request = flush_log_request(c, slice_str(all ? "*" : k->name));
     struct flush *x = begin(c, &command);
