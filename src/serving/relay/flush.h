@@ -2,6 +2,7 @@
  * and ending all sessions before a restore; see flush.c. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct call;
