@@ -199,7 +199,12 @@ static bool names_typed_key(struct machine *m, struct group_apply *apply,
                             const struct machine_opened *o)
 {
     struct typed_keys typed = {.apply = apply};
-    machine_each_need(m, apply->group, o, look_typed, &typed);
+    const struct call_key *keys = (const struct call_key *)(const void *)m->keys.data;
+    if (m->last.at != o->rest.left.data) /* else its only command has just been decoded */
+        machine_each_need(m, apply->group, o, look_typed, &typed);
+    else
+        for (size_t k = 0; k < m->keys.len / sizeof(*keys); k++)
+            look_typed(&typed, &keys[k].key);
     return typed.found;
 }
 

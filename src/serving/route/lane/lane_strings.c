@@ -1,8 +1,12 @@
 #include "route/lane/lane_strings.h"
 
+#include <string.h>
+
 #include "call/history.h"
 #include "route/lane/lane_request.h"
 #include "route/serve/serve_private.h"
+
+#define SHORT_BYTES 512 /* a request up to this size is copied to the stack */
 
 bool lane_strings_may_skip(struct slice request)
 {
@@ -56,11 +60,13 @@ static bool has_only_strings(const struct reach *r, struct group *g)
 /* The sender's bytes keep the flag, as it may send them to another leader. */
 static void serve_as_entry(struct serve_item *i, struct group *g)
 {
-    BUFFER_AUTO struct buffer entry = {0};
+    BUFFER_AUTO struct buffer memory = {0};
     const struct slice sent = i->request.command;
-    buffer_append_slice(&entry, sent);
-    machine_make_entry(entry.data);
-    i->request.command = buffer_slice(&entry);
+    uint8_t room[SHORT_BYTES];
+    uint8_t *entry = sent.len <= sizeof(room) ? room : buffer_reserve(&memory, sent.len);
+    memcpy(entry, sent.data, sent.len);
+    machine_make_entry(entry);
+    i->request.command = slice_make(entry, sent.len);
     serve_plain(i, g);
     i->request.command = sent;
 }
@@ -88,7 +94,8 @@ void lane_strings_serve(struct serve_item *i, struct group *g)
     struct front *f = i->batch->front;
     struct machine *m = f->reach->machine;
     struct lane_request q;
-    cold_keys_clear(&m->cold);
+    if (unlikely(m->cold.count > 0))
+        cold_keys_clear(&m->cold);
     if (lane_request_open(f, i->request.command, &q) && q.way == MACHINE_BY_ENTRY_ON_STRINGS &&
         i->request.write && !needs_rows(f, g, &q) && has_only_strings(f->reach, g) &&
         !may_be_overwritten(i, g)) {
