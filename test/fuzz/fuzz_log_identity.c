@@ -1,5 +1,6 @@
-/* The identity file from arbitrary bytes: what is accepted is written back the same. With the
- * first bit of the input set its checksum is repaired. */
+/* The identity file from arbitrary bytes: what is accepted is written back with the same meaning,
+ * and from version 5 on with the same bytes. With the first bit of the input set its checksum is
+ * repaired. */
 #include <stdio.h>
 #include <string.h>
 
@@ -25,6 +26,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     identity_encode(&again, &id);
-    CHECK(slice_equal(buffer_slice(&again), buffer_slice(&text)));
+    if (text.data[strlen("torc-identity ")] >= '5')
+        CHECK(slice_equal(buffer_slice(&again), buffer_slice(&text)));
+    struct identity same;
+    CHECK(identity_decode(buffer_slice(&again), &same) == 0);
+    CHECK(same.node_id == id.node_id && same.actor == id.actor && same.clock_max == id.clock_max);
+    CHECK(same.upgraded >= id.upgraded && same.field_ttls >= id.field_ttls);
+    CHECK(same.unfinished == id.unfinished);
     return 0;
 }

@@ -330,6 +330,20 @@ static inline struct cluster_result mark(struct rig *r, unsigned at, uint64_t no
 }
 
 /* Keyspaces may have other numbers of replicas than the first one from now on. */
+/* A command that makes a new epoch, once, and changes nothing that matters. */
+static inline struct cluster_command harmless(void)
+{
+    return (struct cluster_command){
+        .code = CLUSTER_SET,
+        .set = {.name = slice_str("flush-stamps"), .present = 1, .value = slice_str("yes")}};
+}
+
+static inline void new_epoch(struct rig *r, unsigned at)
+{
+    const struct cluster_command c = harmless();
+    assert_int_equal(command(r, at, &c).st, 0);
+}
+
 /* Its number. */
 static inline uint32_t create_strong(struct rig *r, unsigned at, const char *name, uint8_t replicas)
 {

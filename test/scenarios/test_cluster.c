@@ -83,8 +83,7 @@ static uint32_t no_link(struct env *env, uint64_t node)
 static void test_link_comes_later(void **state)
 {
     BUFFER_AUTO struct buffer bytes = {0};
-    const struct cluster_command c = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_LAYERS}};
+    const struct cluster_command c = harmless();
     struct cluster_proposal p = {.done = command_done, .id = 1};
     rig_start(&rig, 5);
     for (unsigned i = 1; i <= 3; i++)
@@ -113,8 +112,7 @@ static void test_link_comes_later(void **state)
 static void test_link_back_comes_later(void **state)
 {
     BUFFER_AUTO struct buffer bytes = {0};
-    const struct cluster_command c = {.code = CLUSTER_FEATURE,
-                                      .feature = {.feature = WIRE_FEATURE_LAYERS}};
+    const struct cluster_command c = harmless();
     struct cluster_proposal p = {.done = command_done, .id = 1};
     rig_start(&rig, 5);
     for (unsigned i = 1; i <= 3; i++)
@@ -367,6 +365,7 @@ static void test_voter_that_never_comes(void **state)
     assert_int_equal(log_voters(&rig), 4);
     node_start(&rig, 5, 0, true);
     settle(&rig, 5, 60000);
+    rig_run(&rig, 1000); /* settle() does not wait for votes */
     assert_int_equal(log_voters(&rig), 5);
     rig_end(&rig);
 }

@@ -64,6 +64,7 @@ static void test_a_new_state_ends_the_backoff(void **state)
     struct cluster *c = cluster_sim_host(&rig.sim, 1)->cluster;
     cluster_heard_epoch(c, 2, c->newest_epoch + 1);
     rig_run(&rig, 2000);
+    new_epoch(&rig, 1);
     rig_run(&rig, 1000);
     cluster_heard_epoch(c, 2, c->newest_epoch + 1);
     assert_in_range(count_pulls(&rig, 1, 100), 3, 4);

@@ -79,6 +79,7 @@ static void test_an_old_seed_takes_no_change_back(void **state)
     assert_false(cluster_reseed_refuses(host(2)->cluster, seed));
     cluster_state_encode(&bytes, seed);
 
+    new_epoch(&rig, 2);
     rig_run(&rig, 1000);
     uint64_t epoch = cluster_state_epoch(cluster_sim_state(&rig.sim, 2));
     const struct raft_message m = {

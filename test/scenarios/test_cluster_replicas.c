@@ -255,14 +255,10 @@ static void test_created_again(void **state)
 
 static void create_quorum(void)
 {
-    const struct cluster_command on[] = {
-        {.code = CLUSTER_FEATURE, .feature = {.feature = WIRE_FEATURE_LAYERS}},
-        {.code = CLUSTER_FEATURE, .feature = {.feature = WIRE_FEATURE_QUORUM}},
-        {.code = CLUSTER_QUORUM_CREATE, .quorum_create = {.name = slice_str("q"), .replicas = 3}},
-    };
+    const struct cluster_command create = {
+        .code = CLUSTER_QUORUM_CREATE, .quorum_create = {.name = slice_str("q"), .replicas = 3}};
     unsigned leader = (unsigned)cluster_log_leader(cluster_sim_host(&rig.sim, 1)->cluster);
-    for (unsigned i = 0; i < ARRAY_SIZE(on); i++)
-        assert_int_equal(command(&rig, leader, &on[i]).st, 0);
+    assert_int_equal(command(&rig, leader, &create).st, 0);
     rig_run(&rig, 5000);
 }
 
@@ -427,8 +423,6 @@ static void test_renewed(void **state)
     }
     rig_run(&rig, 8000);
 
-    struct cluster_command c = {.code = CLUSTER_FEATURE,
-                                .feature = {.feature = WIRE_FEATURE_RENEW}};
     struct cluster_nodes heirs = {0};
     BUFFER_AUTO struct buffer bytes = {0};
     for (unsigned i = 1; i <= nodes; i++)
@@ -436,9 +430,8 @@ static void test_renewed(void **state)
             heirs.list[heirs.count++] = at = i;
     /* Propose at the leader, so that no lost frame drops the command. */
     at = (unsigned)cluster_log_leader(cluster_sim_host(&rig.sim, at)->cluster);
-    assert_int_equal(command(&rig, at, &c).st, 0);
     s = cluster_sim_newest(&rig.sim);
-    c = (struct cluster_command){.code = CLUSTER_RENEW, .renew.epoch = cluster_state_epoch(s)};
+    struct cluster_command c = {.code = CLUSTER_RENEW, .renew.epoch = cluster_state_epoch(s)};
     for (unsigned p = 0; p < partitions; p++) {
         renewed[p] = owners_up(ring_map_row(cluster_state_map(s), 0, p)) < 2;
         if (renewed[p])

@@ -24,7 +24,6 @@ static void stop_replica(void)
 static void rebuild_stalled(uint64_t seed, bool removed)
 {
     BUFFER_AUTO struct buffer bytes = {0};
-    struct cluster_command feature = {.code = CLUSTER_FEATURE, .feature = {WIRE_FEATURE_REBUILD}};
     struct cluster_command rebuild = {.code = CLUSTER_REBUILD, .rebuild = {.lost = {1, {3}}}};
     rig_start(&rig, seed);
     for (unsigned i = 1; i <= 3; i++)
@@ -35,7 +34,6 @@ static void rebuild_stalled(uint64_t seed, bool removed)
     struct net_rates rates = *net_rates(rig.net);
     rates.loss_permille = 0; /* a command whose frame is lost ends as uncertain */
     net_set_rates(rig.net, &rates);
-    assert_int_equal(command(&rig, 1, &feature).st, 0);
     rig.loading = true;
     rig_run(&rig, 1000);
     process_die(rig.sim.p[3], PROCESS_KILL);

@@ -38,7 +38,7 @@ static void disconnect_at_each_step(const char *line, const char *reply, unsigne
 static void test_keyspace(void **state)
 {
     disconnect_at_each_step("KEYSPACE CREATE k DB 20 PARTITIONS 1 MAXSIZE 1gb ATOMIC yes",
-                            "+OK\r\n", 7);
+                            "+OK\r\n", 3);
 }
 
 static void test_history(void **state)
@@ -48,7 +48,7 @@ static void test_history(void **state)
 
 static void test_user(void **state)
 {
-    disconnect_at_each_step("ACL SETUSER app on nopass", "+OK\r\n", 3);
+    disconnect_at_each_step("ACL SETUSER app on nopass", "+OK\r\n", 2);
 }
 
 static void test_library(void **state)

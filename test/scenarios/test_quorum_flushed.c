@@ -1,6 +1,7 @@
 /* Which writes survive a flush of a quorum keyspace. A "move" here copies the surviving rows into
  * the new incarnation. */
 #include "flush_rig.h"
+#include "group/group_private.h"
 #include "sim/world/process_private.h"
 
 /* For this long after a flush, writes at nodes that are unaware of it are flushed too. */
@@ -72,15 +73,15 @@ static void test_emptied_while_apart(void **state)
     }
 }
 
-/* Its stamp would be wrong, and without one the flush would take all that a cut-off node writes. */
-static void test_no_flush_by_a_wrong_clock(void **state)
+/* Without a stamp the flush would take all that a cut-off node writes. */
+static void test_no_flush_without_the_time(void **state)
 {
     rig_start_quorum(&rig, 58, 3);
     struct client *c = client_in_quorum(&rig, 1), *d = client_in_quorum(&rig, 2);
-    client_expect(c, "SET a 1", "+OK\r\n");
-    sim_clock_step(process_clock(rig.p[1]), world_now_us(rig.world), -3600000000);
-    process_die(rig.p[3], PROCESS_KILL);
-    rig_run(&rig, 100000000);
+    client_expect(c, "AT all SET a 1", "+OK\r\n");
+    cut_off(1);
+    rig_run(&rig, 20000000);
+    host_of(&rig, 1)->on.groups->clock.doubt = true;
     client_expect(c, "FLUSHDB",
                   "-CLOCKSKEW a flush of a quorum keyspace needs the time, and no majority has "
                   "confirmed this node's clock: use another node, or try again\r\n");
@@ -536,7 +537,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_emptied_while_apart),
-        cmocka_unit_test(test_no_flush_by_a_wrong_clock),
+        cmocka_unit_test(test_no_flush_without_the_time),
         cmocka_unit_test(test_outlived),
         cmocka_unit_test(test_outlived_unheard),
         cmocka_unit_test(test_forgotten_flush),

@@ -235,6 +235,8 @@ static const char *set_command(struct user_part *part, struct slice word, bool a
         set_bit(part, command_find(slice_str("heartbeat")), allowed);
     if (cmd != NULL && cmd->does == DO_cluster_rebuild)
         set_bit(part, command_find_full(slice_str("cluster|rebuild-log")), allowed);
+    if (cmd != NULL && cmd->does == DO_cluster_feature) /* both end the way back to a release */
+        set_bit(part, command_find_full(slice_str("cluster|finish-upgrade")), allowed);
     for (unsigned i = 0; cmd != NULL && i < cmd->sub_count; i++)
         set_bit(part, &cmd->subs[i], allowed);
     rule_add(part, word, -1, NULL);

@@ -10,17 +10,6 @@
  * spreading copy no due rows, but derive them from the heads. */
 #pragma once
 
-#include "base/bytes.h"
-#include "base/slice.h"
-
-#define FIELD_DUE_TAG        'F'
-#define FIELD_DUE_NAME_BYTES (1 + 8 + 20)
+#include "types/head.h"
 
 struct slice field_due_name(uint8_t to[FIELD_DUE_NAME_BYTES], struct slice key, uint64_t due_ms);
-
-/* The time in a due row's name, or 0 for another row among the tree nodes. */
-static inline uint64_t field_due_ms(struct slice name)
-{
-    bool is_due_row = name.len == FIELD_DUE_NAME_BYTES && name.data[0] == FIELD_DUE_TAG;
-    return is_due_row ? bytes_get_be64(name.data + 1) : 0;
-}

@@ -76,7 +76,8 @@ enum machine_op {
     MACHINE_PUSH = 11,
     MACHINE_RESOLVE = 12,
     MACHINE_FORGET = 13,
-    MACHINE_INDEX = 14,     /* a read: how far the log is applied */
+    MACHINE_INDEX = 14, /* a read: how far the log is applied */
+    /* 15 is retired */
     MACHINE_BACKUP = 16,    /* no entry: a step of BACKUP BEGIN (route/backup/serve_backup.h) */
     MACHINE_SESSIONS = 17,  /* u64 ms: sessions end that were begun before it (requests.h) */
     MACHINE_ROWS = 19,      /* machine_writes.h */

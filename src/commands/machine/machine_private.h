@@ -81,8 +81,6 @@ unsigned machine_lock_guess(const struct group *g, const struct machine_opened *
                             uint64_t ret_hashes[GROUP_GUESSES_MAX - 1]);
 void machine_lock_apply(struct machine *m, struct group_apply *apply,
                         const struct machine_opened *o, struct buffer *out);
-/* Whether the step names a head or a node. */
-bool machine_lock_has_types(struct slice command);
 /* MACHINE_NODES. With MACHINE_COLD the rows are in m->cold. */
 enum machine_outcome machine_read_nodes(struct machine *m, struct group *g,
                                         const struct machine_opened *o, struct buffer *out);

@@ -193,22 +193,6 @@ bool machine_txn_open(struct slice command, enum machine_op *ret_op, struct mach
     return true;
 }
 
-bool machine_lock_has_types(struct slice command)
-{
-    struct machine_opened o;
-    struct machine_condition c;
-    struct lock_key k;
-    struct step s;
-    if (!machine_bytes_open(command, &o) || !step_open(&o, &s))
-        return false;
-    for (unsigned n = 0; n < o.conditions; n++)
-        machine_next_condition(&s.rest, &c); /* step_next_key() sees any failure */
-    for (uint32_t n = 0; n < o.commands && step_next_key(&s.rest, &o, &k); n++)
-        if (k.flags & (MACHINE_KEY_TYPED | MACHINE_KEY_NODE))
-            return true;
-    return false;
-}
-
 bool machine_txn_holder(struct slice result, struct machine_txn *ret_txn)
 {
     struct reader r = {.left = result};

@@ -7,16 +7,14 @@
 #endif
 /* Version 1 stands for a build below the floor. Each later one for tests knows one more bit
  * below 8. */
-#define FEATURES_END         (TORC_WIRE_VERSION > 1 ? WIRE_FEATURE_RELEASE + 1 : WIRE_FEATURE_FLOOR)
-#define FEATURES_TESTED      ((WIRE_BIT(TORC_WIRE_VERSION) - 1) >> WIRE_VERSION)
-#define FEATURES_OF_SETTINGS (WIRE_BIT(WIRE_FEATURE_TLS) | WIRE_BIT(WIRE_FEATURE_ONE_REDIS))
+#define FEATURE_LAST    (TORC_WIRE_VERSION > 1 ? WIRE_FEATURE_RELEASE : WIRE_FEATURE_FLOOR - 1)
+#define FEATURES_TESTED ((WIRE_BIT(TORC_WIRE_VERSION) - 1) >> WIRE_VERSION)
 
 const struct wire_versions wire_versions = {
     .oldest = TORC_WIRE_VERSION > 1 ? TORC_WIRE_VERSION - 1 : 1,
     .own = TORC_WIRE_VERSION,
     .next = TORC_WIRE_VERSION + 1,
-    .features = FEATURES_TESTED |
-                ((WIRE_BIT(FEATURES_END) - WIRE_BIT(WIRE_FEATURES_TESTED)) & ~FEATURES_OF_SETTINGS),
+    .features = FEATURES_TESTED | WIRE_KNOWN(FEATURE_LAST),
 };
 
 const char *const wire_awaited[] = {

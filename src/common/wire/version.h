@@ -45,6 +45,10 @@ enum wire_feature {
 
 #define WIRE_BIT(feature)    (UINT64_C(1) << (feature))
 #define WIRE_FEATURES_TESTED 8
+/* What a release announces whose last feature is that, apart from its settings. */
+#define WIRE_KNOWN(last)                                       \
+    ((WIRE_BIT((last) + 1) - WIRE_BIT(WIRE_FEATURES_TESTED)) & \
+     ~(WIRE_BIT(WIRE_FEATURE_TLS) | WIRE_BIT(WIRE_FEATURE_ONE_REDIS)))
 
 /* The release before this one, which is the oldest that can be a member. */
 #define WIRE_FLOOR_RELEASE "0.7.0"

@@ -16,7 +16,6 @@
 
 struct groups;
 
-/* Which Raft messages the build that runs on another node may get. */
 /* What a peer's build may be sent. Each includes those before it. */
 enum groups_fit {
     GROUPS_FIT_STATE,    /* the cluster's state, which tells it to exit; its frames are dropped */

@@ -222,7 +222,8 @@ bool shard_batch_takes(struct shard *s, uint64_t bytes);
 void shard_upgrade_directory(struct shard *s);
 void shard_upgrade_for_field_ttls(struct shard *s); /* before the first due row or such a head */
 void shard_mark_row(struct shard *s, const struct record *typed); /* those two, as the row needs */
-bool shard_row_has_field_ttls(const struct record *record);       /* any thread */
+/* Whether it is such a head, or a due row, which may have outlived its head. Any thread. */
+bool shard_row_has_field_ttls(uint32_t keyspace, struct slice key, const struct record *record);
 /* Sets node_upgrade_finished(). Only an empty node that enters a cluster may take it back. */
 void shard_finish_upgrade(struct shard *s, bool finished);
 

@@ -287,17 +287,26 @@ static bool names_command(struct slice word, const char *command)
            slice_is_word(slice_make(word.data + at, end - at), command);
 }
 
-static bool rules_allowed(struct call *c)
+/* Refuses users that the last release could not keep. Replies, and releases them, if so. */
+static bool may_be_stored(struct call *c, struct users *users)
 {
-    for (int i = 3; i < c->argc && !node_upgrade_finished(c->node); i++) {
-        struct slice left = call_arg(c, i);
-        for (struct slice word; (word = slice_word(&left)).len > 0;)
-            for (size_t n = 0; n < ARRAY_SIZE(new_commands); n++)
-                if (names_command(word, new_commands[n])) {
-                    reply_error(c, "ERR a rule can name %s only after CLUSTER FINISH-UPGRADE",
-                                new_commands[n]);
-                    return false;
-                }
+    BUFFER_AUTO struct buffer text = {0};
+    for (unsigned i = 0; i < users->count && !node_upgrade_finished(c->node); i++) {
+        const struct user *was = users_find(c->front->users, slice_str(users->of[i]->name));
+        if (was == NULL || !user_equal(was, users->of[i]))
+            user_text(users->of[i], &text);
+        buffer_append_u8(&text, ' ');
+    }
+    struct slice left = buffer_slice(&text);
+    for (struct slice word; (word = slice_word(&left)).len > 0;) {
+        for (size_t n = 0; n < ARRAY_SIZE(new_commands); n++) {
+            if (!names_command(word, new_commands[n]))
+                continue;
+            reply_error(c, "ERR a rule can name %s only after CLUSTER FINISH-UPGRADE",
+                        new_commands[n]);
+            users_unref(users);
+            return false;
+        }
     }
     return true;
 }
@@ -328,7 +337,7 @@ static struct user *changed_user(struct call *c)
 void cmd_acl_setuser(struct call *c)
 {
     const char *why;
-    if (!name_allowed(c) || !may_begin(c) || !rules_allowed(c))
+    if (!name_allowed(c) || !may_begin(c))
         return;
     struct user *u = changed_user(c);
     struct users *users = u != NULL ? users_with(c->front->users, u, &why) : NULL;
@@ -336,7 +345,7 @@ void cmd_acl_setuser(struct call *c)
         return;
     if (users == NULL) {
         reply_error(c, "ERR %s", why);
-    } else if (keeps_admin(c, users)) {
+    } else if (may_be_stored(c, users) && keeps_admin(c, users)) {
         if (!cluster_look_clustered(c)) {
             publish(c, users, -1);
             return;
@@ -427,7 +436,7 @@ void cmd_acl_load(struct call *c)
         return;
     if (hooks->users_read(hooks->ctx, &users, error, sizeof(error)) < 0) {
         reply_error(c, "ERR %s", error);
-    } else if (keeps_admin(c, users)) {
+    } else if (may_be_stored(c, users) && keeps_admin(c, users)) {
         if (!cluster_look_clustered(c)) {
             publish(c, users, -1);
             return;

@@ -186,7 +186,8 @@ void cmd_cluster_feature(struct call *c)
     if (view == NULL || !call_arg_range(c, 2, 0, CLUSTER_FEATURES_MAX - 1,
                                         "ERR a feature is a number from 0 to 63", &feature))
         return;
-    if (feature < WIRE_FEATURES_TESTED || (WIRE_FLOOR & WIRE_BIT(feature)))
+    if (feature < WIRE_FEATURES_TESTED ||
+        ((WIRE_FLOOR | cluster_state_features(view->state)) & WIRE_BIT(feature)))
         switch_on(c, view, (unsigned)feature);
     else
         reply_error(c,
@@ -214,9 +215,8 @@ static bool all_are_upgraded(struct call *c, const struct cluster_view *view)
 
 void cmd_cluster_finish_upgrade(struct call *c)
 {
-    if (!cluster_look_clustered(c))
+    if (!cluster_look_clustered(c)) {
         shard_finish_upgrade(c->shard, true);
-    if (node_upgrade_finished(c->node) && !cluster_look_known(c)) {
         reply_ok(c);
         return;
     }

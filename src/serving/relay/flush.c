@@ -424,8 +424,7 @@ void route_flush_history(struct call *c, const struct cluster_keyspace *k, uint3
     x->history = true;
 }
 
-/* BACKUP ENDSESSIONS. The log refuses a feature that is on, and its answer has the current epoch.
- */
+/* BACKUP ENDSESSIONS. The log refuses a feature that is on, and answers with its epoch. */
 static void sessions(struct call *c)
 {
     int64_t before_ms;

@@ -43,8 +43,7 @@ enum serve_outcome {
     SERVE_UNCERTAIN, /* a write may or may not be applied; a read was not served */
 };
 
-/* What a request was waiting for when its time ended. It is the one byte of a SERVE_BUSY's result.
- */
+/* What a request was waiting for when its time ended: the one byte of a SERVE_BUSY's result. */
 enum serve_lack { SERVE_LACKS_NOTHING, SERVE_LACKS_MEMORY, SERVE_LACKS_LINK };
 
 struct route_request {

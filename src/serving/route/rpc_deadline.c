@@ -49,6 +49,8 @@ void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct ra
     uint64_t age_us = front_now_us(r->front) - p->clock_heard_us;
     bool known = p->clock != 0 && due_us > p->clock_heard_us &&
                  age_us < AGE_TIMEOUTS * timing_command_us(r->front->node);
+    if (PLANTED(route_deadline_unsent))
+        return;
     ask->term = known ? p->clock + at_least_us(r, due_us - p->clock_heard_us) : PASSED;
 }
 

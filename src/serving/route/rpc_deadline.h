@@ -25,8 +25,7 @@ void rpc_deadline_init(struct reach *r);
 
 /* --- the asker --- */
 
-/* Writes the deadline into an ASK for `node`. due_us is on this
- * node's monotonic clock. */
+/* Writes the deadline into an ASK for `node`. due_us is on this node's monotonic clock. */
 void rpc_deadline_put(struct reach *r, uint64_t node, uint64_t due_us, struct raft_message *ask);
 /* Records the clock reading in an ANSWER from `node`. */
 void rpc_deadline_heard(struct reach *r, uint64_t node, uint64_t clock);

@@ -80,7 +80,8 @@ static int add_row(struct engine_install *x, uint32_t keyspace, struct slice key
     if (keyspace < ROW_KEYSPACE_OWN_FIRST)
         x->highest[engine_half_of(keyspace)] = keyspace;
     buffer_append_u64(&x->hashes, key_hash(x->e->options.hash_seed, keyspace, key));
-    x->field_ttls |= x->options.has_field_ttls != NULL && x->options.has_field_ttls(&decoded);
+    x->field_ttls |=
+        x->options.has_field_ttls != NULL && x->options.has_field_ttls(keyspace, key, &decoded);
     x->rows++;
     return x->e->tier->ops->bulk_add(x->bulk, buffer_slice(&x->row), record);
 }

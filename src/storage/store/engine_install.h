@@ -28,7 +28,7 @@ struct engine_install_options {
     /* Likewise: what is kept as the partition's actor, until something is put. NULL: 0. */
     uint64_t (*actor)(void *ctx, uint16_t partition);
     /* May be NULL. Asked of the stream's rows on a worker: engine_install_has_field_ttls(). */
-    bool (*has_field_ttls)(const struct record *record);
+    bool (*has_field_ttls)(uint32_t keyspace, struct slice key, const struct record *record);
     /* On the owner's thread, never from inside a call: what was asked is done. */
     void (*done)(struct engine_install *x, int st);
     void *ctx;

@@ -98,6 +98,17 @@ static inline uint64_t head_due_ms(struct slice bytes)
     return bytes_get_u64(bytes.data + bytes.len - HEAD_TTLS_BYTES);
 }
 
+/* Such a head has a due row (call/field_due.h). */
+#define FIELD_DUE_TAG        'F'
+#define FIELD_DUE_NAME_BYTES (1 + 8 + 20)
+
+/* The time in a due row's name, or 0 for another row among the tree nodes. */
+static inline uint64_t field_due_ms(struct slice name)
+{
+    bool is_due_row = name.len == FIELD_DUE_NAME_BYTES && name.data[0] == FIELD_DUE_TAG;
+    return is_due_row ? bytes_get_be64(name.data + 1) : 0;
+}
+
 /* Whether it is a hash whose fields have all expired. */
 bool head_has_expired(struct slice bytes, uint64_t now_ms);
 

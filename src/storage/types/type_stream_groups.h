@@ -13,7 +13,6 @@
  *
  * An 'A' counts only while its "seen at" equals the consumer's; otherwise the consumer was active
  * when it was last seen. So a node whose setting ignores it may change the stream.
- * node/fenced_row.h knows its layout.
  *
  * Invariants: a consumer's group exists. A pending entry has exactly one 'O', whose consumer
  * exists. The stream's entry with that id may be gone. Callers put a group before its consumers,

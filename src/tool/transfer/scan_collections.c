@@ -18,6 +18,7 @@
 #define OVERLAP_ROWS     16                   /* rows shared by consecutive pages of a list */
 #define LIST_SAMPLES     8                    /* evenly spaced, to estimate a list's size */
 #define SAMPLE_ROWS      10
+#define TORC_FIGURE      "field_ttls_used:"
 
 /* The pages of a key's elements or entries, or of a group's pending entries. */
 struct pages {
@@ -99,8 +100,7 @@ static uint64_t bytes_of(const struct resp_reply *reply)
  * says only that there may be such TTLs. */
 static int learn_field_ttls(struct scan_collections *s)
 {
-    static const char *const names[] = {
-        "subexpiry=", "keys_with_volatile_items=", "field_ttls_used:"};
+    static const char *const names[] = {"subexpiry=", "keys_with_volatile_items=", TORC_FIGURE};
     REPLY_AUTO struct resp_reply info = {0};
     const struct slice argv[] = {slice_str("INFO"), slice_str("keyspace"), slice_str("torc")};
     int st = call(s, ARRAY_SIZE(argv), argv, &info);
@@ -111,7 +111,7 @@ static int learn_field_ttls(struct scan_collections *s)
             s->field_ttls = *at == '0' ? FIELD_TTLS_NONE : FIELD_TTLS_SOME;
         }
     }
-    if (s->field_ttls == FIELD_TTLS_SOME && s->from->is_torc)
+    if (s->field_ttls == FIELD_TTLS_SOME && strstr((const char *)info.data, TORC_FIGURE) != NULL)
         s->field_ttls = FIELD_TTLS_UNSEEN;
     return st;
 }

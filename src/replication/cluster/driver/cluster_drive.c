@@ -458,8 +458,8 @@ static bool member_news(struct cluster *c, const struct cluster_known *k, struct
     if (!cluster_known_there(k) || k->meta.name[0] == 0 || k->meta.cluster != c->id ||
         k->port == 0 || refused_lately(c, k->peer.node) || cluster_seed_lost(s, k->peer.node))
         return false;
-    if (cluster_state_member(s, k->peer.node) !=
-        NULL) /* cluster_floor.c may have raised its record */
+    /* The record of a member that is too old stays, as cluster_floor.c may have raised it. */
+    if (cluster_state_member(s, k->peer.node) != NULL)
         return !cluster_peer_too_old(&k->peer) && update(s, k, out);
     bool founds = ring_set_has_node(cluster_state_voters(s, &epoch), k->peer.node);
     if (!founds && !placed(s))

@@ -7,7 +7,7 @@
  *      members. That of a dead member is raised here, as it can't be upgraded.
  *
  * A node that has just started, or was cut off, takes live members for dead. So step 3 waits until
- * it has reached a majority of the voters for SETTLE_US. */
+ * it has reached a majority of the voters for SETTLE_US, and its state is confirmed. */
 #include "base/status.h"
 #include "cluster/driver/cluster_inner.h"
 #include "cluster/view/cluster_gate.h"
@@ -45,15 +45,16 @@ static void propose(struct cluster *c, const struct cluster_command *command, ui
 static void raise_record(struct cluster *c, const struct cluster_member *m)
 {
     const struct ring_member *at = ring_map_member(cluster_state_map(cluster_newest(c)), m->id);
-    const struct cluster_command command = {.code = CLUSTER_UPDATE,
-                                            .update = {.node = m->id,
-                                                       .host = slice_str(at->host),
-                                                       .client_port = at->client_port,
-                                                       .peer_port = at->peer_port,
-                                                       .version_min = m->version_min,
-                                                       .version_max = m->version_max,
-                                                       .features = m->features | WIRE_FLOOR,
-                                                       .birth = m->birth}};
+    const struct cluster_command command = {
+        .code = CLUSTER_UPDATE,
+        .update = {.node = m->id,
+                   .host = slice_str(at->host),
+                   .client_port = at->client_port,
+                   .peer_port = at->peer_port,
+                   .version_min = m->version_min,
+                   .version_max = m->version_max,
+                   .features = m->features | WIRE_KNOWN(WIRE_FEATURE_FLOOR),
+                   .birth = m->birth}};
     propose(c, &command, 0);
 }
 
@@ -63,7 +64,8 @@ static bool records_fit(struct cluster *c)
     unsigned count;
     bool all = true;
     const struct cluster_member *members = cluster_state_members(cluster_newest(c), &count);
-    bool settled = c->floor.told_us != 0 && c->newest_epoch >= c->floor.epoch &&
+    bool settled = c->trust == CLUSTER_CONFIRMED && c->floor.told_us != 0 &&
+                   c->newest_epoch >= c->floor.epoch &&
                    c->shard->now_us >= c->floor.told_us + timing_wait_us(c->shard->node, SETTLE_US);
     for (const struct cluster_member *m = members; m < members + count && !c->floor.busy; m++) {
         if ((WIRE_FLOOR & ~m->features) == 0)

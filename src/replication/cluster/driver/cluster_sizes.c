@@ -197,7 +197,8 @@ static void measured(struct engine_size *size, const uint64_t *bytes, unsigned c
             (groups_find(gs, p) != NULL || (ours && cluster_view_quorum(cs->shard->view, p))))
             set(&node->parts[p].bytes, bytes[i] + hot);
         else
-            missing |= ours;
+            missing |=
+                ours || (p < node->partitions && cluster_view_row(cs->shard->view, p) == NULL);
     }
     if (missing) /* a cluster begins: its groups are being made */
         cs->size_us = cs->shard->now_us + TELL_US;

@@ -48,7 +48,7 @@ static void expect(struct slice bytes, int st, enum wire_refusal why)
 static void test_golden(void **state)
 {
     static const uint8_t expected[] = {
-        'T',  'O',  'R',  'M',  1,    0,    12,   0,    /* magic, version, length */
+        'T',  'O',  'R',  'M',  2,    0,    12,   0,    /* magic, version, length */
         0xc8, 0xc7, 0xc6, 0xc5, 0xc4, 0xc3, 0xc2, 0xc1, /* cluster */
         3,    0,    0,    0,    0,    0,    0,    0,    9,    0, 0, 0,
         0,    0,    0,    0, /* from, to */

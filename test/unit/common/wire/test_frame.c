@@ -47,7 +47,9 @@ static void test_golden(void **state)
     struct frame_writer w = {0};
     struct raft_message m = {.code = MESSAGE_TIMEOUT_NOW, .to = 1, .from = 2, .term = 1};
     frame_append(&w, &m);
-    struct slice frame = frame_finish(&w, &head);
+    struct frame_head first = head; /* the checksum below is that of version 1 */
+    first.version = 1;
+    struct slice frame = frame_finish(&w, &first);
     assert_int_equal(frame.len, FRAME_HEADER_BYTES + 36);
     assert_memory_equal(frame.data, expected, sizeof(expected));
     assert_int_equal(bytes_get_u32(frame.data + 60), 0x4b117a92);

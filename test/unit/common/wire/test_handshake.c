@@ -12,7 +12,7 @@
 static void test_golden(void **state)
 {
     static const uint8_t hello[HANDSHAKE_BYTES - 16] = {
-        'T',  'O',  'R',  'L',  1,    0,    1,    0,    /* magic, version, type, reason */
+        'T',  'O',  'R',  'L',  2,    0,    1,    0,    /* magic, version, type, reason */
         0xc8, 0xc7, 0xc6, 0xc5, 0xc4, 0xc3, 0xc2, 0xc1, /* cluster */
         3,    0,    0,    0,    0,    0,    0,    0,    /* from */
         9,    0,    0,    0,    0,    0,    0,    0,    /* to */
