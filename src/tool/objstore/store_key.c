@@ -27,7 +27,8 @@ int store_key_read(const char *path, struct failure *failure, struct store_key *
         sodium_hex2bin(master, sizeof(master), (char *)text.data, digits, NULL, NULL, NULL) == 0;
     buffer_wipe(&text);
     if (st < 0 && st != ST_LIMIT)
-        return failure_set(failure, st, "can't read the key file %s: %s.", path, why);
+        return failure_set(failure, st,
+                           "can't read 64 hexadecimal digits from the key file %s: %s.", path, why);
     if (!is_key)
         return failure_set(failure, ST_INVALID,
                            "the key file %s has to hold 64 hexadecimal digits. "
