@@ -70,6 +70,7 @@ static struct node *make_node(struct raft_app *a)
         .partitions = RAFT_PLAN_PARTITIONS,
         .durable = true,
         .commit_on_sync = plan->sync_always,
+        .upgraded = identity->upgraded,
         .hlc_floor = identity->clock_max == 0 ? 1 : identity->clock_max,
         .hash_seed = a->env->ops->random(a->env),
         .now_ms = process_wall_ms(p),
