@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "cluster/state/cluster_setting.h"
 
 #define TAKES_US 44000000 /* how long a flush still deletes new writes, plus clock skew */
 #define DEAD_US  500000
@@ -71,9 +70,7 @@ static void judge(struct quorum_outlive *o)
 
 static bool is_created(const struct quorum_outlive *o)
 {
-    const struct cluster_state *s = cluster_sim_newest(o->sim);
-    return cluster_setting(s, CLUSTER_SETTING_FLUSH_STAMPS) != 0 &&
-           cluster_state_keyspace(s, slice_str(SPACE)) != NULL;
+    return cluster_state_keyspace(cluster_sim_newest(o->sim), slice_str(SPACE)) != NULL;
 }
 
 static void go(struct quorum_outlive *o)
