@@ -18,7 +18,7 @@ const struct wire_versions wire_versions = {
 };
 
 const char *const wire_awaited[] = {
-    "no ACL rule can name CLUSTER FINISH-UPGRADE",
+    "no ACL rule can name a command that is new in this release",
     NULL,
 };
 

@@ -127,7 +127,6 @@ int server_config_rewrite(void *ctx, char *error, size_t error_bytes)
     int st = rewrite(server, why);
     pthread_mutex_unlock(&lock);
     if (st < 0)
-        snprintf(error, error_bytes, "Rewriting config file: %s",
-                 why[0] != '\0' ? why : status_text(st));
+        snprintf(error, error_bytes, "%s", why[0] != '\0' ? why : status_text(st));
     return st;
 }

@@ -400,6 +400,14 @@ static bool meets_too_old(const struct cluster *c)
     return false;
 }
 
+/* An empty node that waits can then be started with the last release, as the text advises. */
+static void keep_from_too_old(struct cluster *c)
+{
+    obstacle(c, other_too_old);
+    if (c->grouped)
+        shard_finish_upgrade(c->shard, false);
+}
+
 static void decide(struct cluster *c)
 {
     struct lone l = look(c);
@@ -414,7 +422,7 @@ static void decide(struct cluster *c)
             part(c); /* gossip has taken it to be of that one */
         found_alone(c);
     } else if (!c->found_wanted && meets_too_old(c))
-        obstacle(c, other_too_old);
+        keep_from_too_old(c);
     else if (l.cluster != 0 && !c->has_data && l.partitions != c->shard->node->partitions)
         obstacle(c, "the cluster has another number of partitions: give this node the same "
                     "--partitions, and an empty directory");
@@ -562,7 +570,7 @@ static void expect(struct cluster *c)
     struct cluster_nodes seen = {0};
     if (meets_too_old(c)) {
         c->seen = 0;
-        obstacle(c, other_too_old);
+        keep_from_too_old(c);
         return;
     }
     bool fits = founders_seen(c, &seen);

@@ -178,7 +178,9 @@ static void step_member(const struct cluster_facts *f, const struct ring_member 
 {
     const char *name = cluster_look_name(f->view, m->id);
     struct cluster_stalls stalls = cluster_outlook_stalls(f, m->id);
-    if (stalls.count > stalls.electing)
+    if (m->state != RING_REMOVING && cluster_peer_was_too_old(cluster_view_peer(f->view, m->id)))
+        add_step(h, m->id, "start node %s with a newer release: it last ran 0.6.0 or older", name);
+    else if (stalls.count > stalls.electing)
         add_step(h, m->id, "start node %s again: without it %u %s can't elect a leader", name,
                  COUNTED(stalls.count - stalls.electing, "partition", "partitions"));
     else if (stalls.count > 0)

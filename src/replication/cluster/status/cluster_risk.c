@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "base/plural.h"
 #include "cluster/status/cluster_health.h"
+#include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "ring/slot.h"
 
@@ -114,7 +115,9 @@ void cluster_risk_text(const struct cluster_facts *f, uint64_t node,
     const char *of =
         cluster_doubtful(f, first) != 0 ? " that is known to be complete since a power cut" : "";
     const char *keyspace = cluster_look_keyspace(view, slot_place_layer(first, partitions));
-    if (risk->draining != 0)
+    if (risk->draining != 0 && cluster_gate_closed(view))
+        cluster_gate_why(view, text);
+    else if (risk->draining != 0)
         snprintf(text, CLUSTER_REASON_BYTES,
                  "node %s is about to stop, or still applies its log after a start",
                  cluster_look_name(view, risk->draining));

@@ -4,10 +4,15 @@
 
 #include "cluster/view/cluster_look.h"
 
+bool cluster_peer_was_too_old(const struct cluster_peer *peer)
+{
+    return peer != NULL && peer->features != 0 && !(peer->features & WIRE_BIT(WIRE_FEATURE_FLOOR));
+}
+
 bool cluster_peer_too_old(const struct cluster_peer *peer)
 {
-    return peer != NULL && (peer->reach == CLUSTER_ALIVE || peer->reach == CLUSTER_SUSPECT) &&
-           peer->features != 0 && !(peer->features & WIRE_BIT(WIRE_FEATURE_FLOOR));
+    return cluster_peer_was_too_old(peer) &&
+           (peer->reach == CLUSTER_ALIVE || peer->reach == CLUSTER_SUSPECT);
 }
 
 bool cluster_member_written_off(const struct cluster_view *view, uint64_t node)

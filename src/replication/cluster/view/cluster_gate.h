@@ -20,8 +20,9 @@ static inline bool cluster_gate_closed(const struct cluster_view *view)
     return cluster_state_id(view->state) != 0 && !view->removed && !cluster_has_floor(view->state);
 }
 
-/* Whether the peer is up, and has said that its build is older than the floor. NULL gives false. */
-bool cluster_peer_too_old(const struct cluster_peer *peer);
+/* Whether the peer last said that its build is older than the floor. NULL gives false. */
+bool cluster_peer_was_too_old(const struct cluster_peer *peer);
+bool cluster_peer_too_old(const struct cluster_peer *peer); /* ... and it is up */
 /* Whether the cluster log takes the member for dead, even if it runs. */
 bool cluster_member_written_off(const struct cluster_view *view, uint64_t node);
 /* The first member that is too old and not written off; 0: none. */
