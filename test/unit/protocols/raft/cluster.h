@@ -650,6 +650,7 @@ static inline struct packet *packet_take(struct cluster *c, unsigned at)
     while (at-- > 0)
         link = &(*link)->next;
     struct packet *p = *link;
+    CHECK(p != NULL);
     *link = p->next;
     if (c->packets_end == &p->next)
         c->packets_end = link;
