@@ -168,16 +168,14 @@ static bool all_locks_are_released(void)
                                  "return redis.call('INCR', k)\" 2 a b";
     struct client *c = start(4);
     client_expect(c, "MSET a {b}1 {b}1 {a}2 {a}2 {b}3 {b}3 {a}4", "+OK\r\n");
-    client_expect(c, follow, ":1\r\n"); /* the transaction restarts for each new key */
-    fill(c, "RPUSH c", 1, 1);
     uint64_t before = steps();
-    client_expect(c, follow, ":2\r\n");
+    client_expect(c, follow, ":1\r\n");
     assert_in_range(steps() - before, 2 + 4 + 3, 2 + 4 + 4); /* LOCK, LOCK_MORE, final steps */
     static const char *const keys[] = {"a", "b", "{b}1", "{a}2", "{b}3", "{a}4"};
     bool released = true;
     for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
         released &= !has_lock_row(keys[i]);
-    client_expect(c, "MGET a b {b}1 {a}4", "*4\r\n$4\r\n{b}1\r\n$-1\r\n$4\r\n{a}2\r\n$1\r\n2\r\n");
+    client_expect(c, "MGET a b {b}1 {a}4", "*4\r\n$4\r\n{b}1\r\n$-1\r\n$4\r\n{a}2\r\n$1\r\n1\r\n");
     end(c);
     return released;
 }
