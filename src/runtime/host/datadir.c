@@ -620,7 +620,9 @@ int datadir_upgrade(struct datadir *dir, enum identity_mark mark)
     struct identity next = dir->identity;
     bool saved = !identity_mark(&next, mark);
     int st = saved ? 0 : identity_update(dir, &next);
-    if (st == ST_NOSPACE) {
+    if (st == ST_NOSPACE && mark == IDENTITY_UNFINISHED) {
+        st = 0; /* datadir_set_cluster() follows, saves it too, and can wait for space */
+    } else if (st == ST_NOSPACE) {
         ballast_take(&dir->ballast);
         st = identity_save(dir->disk, &next);
     }
