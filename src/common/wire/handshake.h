@@ -43,7 +43,8 @@
     X(SECRET, "secret", "the cluster secrets differ")                                          \
     X(BOOT, "boot", "a later incarnation of the node, or a copy of it, has connected already") \
     X(BUSY, "busy", "too many links, or those from before a restart have not ended yet")       \
-    X(CLIENTS, "clients", "this is a client port: name the node's peer port")
+    X(CLIENTS, "clients", "this is a client port: name the node's peer port")                  \
+    X(ACCOUNT, "account", "without a cluster-secret, nodes must run under one account")
 
 enum handshake_refusal {
 #define X(NAME, name, text) HANDSHAKE_REFUSED_##NAME,

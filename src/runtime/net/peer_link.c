@@ -10,6 +10,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "net/local_peer.h"
 #include "net/tls_port.h"
 #include "tls/tls.h"
 
@@ -133,6 +134,14 @@ static void on_handshake(struct peer_link *link, const uint8_t *message)
     bool was_done = link->handshake.state == HANDSHAKE_DONE;
     link->handshake.tls = tls_port_binding(&link->socket, link->handshake.tls_value);
     int st = handshake_step(&link->handshake, message, link->set->mac, reply, &has_reply);
+    if (link->handshake.state == HANDSHAKE_DONE && link->set->same_account &&
+        local_peer_of_connection(link->socket.fd) != OWNER_SAME) {
+        if (peer_has_ended(link->socket.fd))
+            peer_link_close(link, PEER_LINK_UNREACHABLE);
+        else
+            peer_link_refuse(link, HANDSHAKE_REFUSED_ACCOUNT);
+        return;
+    }
     if (has_reply && !was_done)
         peer_link_send_plain(link, reply);
     if (link->handshake.refusal == HANDSHAKE_REFUSED_CLIENTS)

@@ -84,6 +84,7 @@ struct peer_link_set {
     const struct datagram_mac *mac;                  /* of handshakes */
     struct tls_port *tls;                            /* NULL: all links are plain */
     struct tls_context *(*tls_context)(void *owner); /* with it: a reference for one link */
+    bool same_account;                               /* there is no secret to know peers by */
     struct peer_link_limits limits;
     struct peer_link_counters counters;
     struct list_head all, output;

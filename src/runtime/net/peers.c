@@ -576,6 +576,7 @@ int peers_start(const struct peers_options *options, struct peers **ret_peers,
                                       .mac = &p->handshake_mac.mac,
                                       .tls = options->tls != TLS_OFF ? &p->tls : NULL,
                                       .tls_context = peers_tls_context,
+                                      .same_account = options->secret.len == 0,
                                       .limits = options->limits};
     peer_link_set_init(&p->links);
     tls_port_init(&p->tls, loop, NULL, peers_tls_told);

@@ -18,7 +18,8 @@
  * TLS: a node that is known to take it is dialed with it, and never without. Where it is required,
  * frames over a plain link are refused; member packets are taken, which a newcomer begins with.
  *
- * Without a secret only loopback addresses are listened on and dialed. */
+ * Without a secret only loopback addresses are listened on and dialed, and only processes of this
+ * account are peers. */
 #pragma once
 
 #include "cluster/state/cluster_name.h"

@@ -8,22 +8,38 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "base/status.h"
+#include "net/local_peer.h"
 #include "net/peers_private.h"
 
 #define DATAGRAMS_A_READ 32
+#define GOODBYE_US       10000000
 #define READS_A_TURN     8
 #define SLOT_BYTES       2048 /* more than the longest, so that longer ones show */
 
 _Static_assert(SLOT_BYTES > PEERS_DATAGRAM_MAX, "too long ones must be told from whole ones");
 
-static void received(struct peers *p, const struct mmsghdr *message, struct slice bytes)
+/* A member that was linked a moment ago may have closed its socket since it said goodbye. */
+static bool is_of_account(const struct peers_udp *u, const struct peer_address *from)
 {
+    enum local_owner owner = local_peer_of_datagram(u->socket.fd, from);
+    uint64_t node;
+    void *peer;
+    for (size_t at = 0; owner == OWNER_UNKNOWN && map64_next(u->peers->nodes, &at, &node, &peer);)
+        if (peer_address_equal(&((struct peer *)peer)->address, from))
+            return loop_now(u->peers->loop).mono_us < ((struct peer *)peer)->linked_us + GOODBYE_US;
+    return owner == OWNER_SAME;
+}
+
+static void received(struct peers_udp *u, const struct mmsghdr *message, struct slice bytes)
+{
+    struct peers *p = u->peers;
     struct peer_address from = {.len = message->msg_hdr.msg_namelen};
-    if (bytes.len > PEERS_DATAGRAM_MAX || (message->msg_hdr.msg_flags & MSG_TRUNC) != 0) {
+    memcpy(&from.at, message->msg_hdr.msg_name, from.len);
+    if (bytes.len > PEERS_DATAGRAM_MAX || (message->msg_hdr.msg_flags & MSG_TRUNC) != 0 ||
+        (p->links.same_account && !is_of_account(u, &from))) {
         p->counters.datagrams_refused++;
         return;
     }
-    memcpy(&from.at, message->msg_hdr.msg_name, from.len);
     p->counters.datagrams_in++;
     if (p->options.handlers.datagram != NULL)
         p->options.handlers.datagram(p->options.ctx, &from, bytes);
@@ -44,7 +60,7 @@ static int read_some(struct peers_udp *u)
     }
     int n = recvmmsg(u->socket.fd, messages, DATAGRAMS_A_READ, MSG_DONTWAIT, NULL);
     for (int i = 0; i < n; i++)
-        received(u->peers, &messages[i], slice_make(iov[i].iov_base, messages[i].msg_len));
+        received(u, &messages[i], slice_make(iov[i].iov_base, messages[i].msg_len));
     return n;
 }
 

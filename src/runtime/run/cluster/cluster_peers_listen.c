@@ -163,6 +163,9 @@ static void on_removed(void *ctx, uint64_t by)
 static const char *apart_secret =
     "a node that was dialed has another cluster-secret: it must be the "
     "same on all nodes, set it right and start again";
+static const char *apart_account =
+    "a node that was dialed runs under another account, or the kernel does not name its account: "
+    "give all nodes the same cluster-secret";
 static const char *apart_cluster =
     "a peer belongs to another cluster: clusters can't be merged; the nodes of one have to empty "
     "their data directories before they JOIN the other. Export their keys first";
@@ -211,6 +214,8 @@ static void on_link_refused(void *ctx, uint64_t node, const struct peer_address 
     peer_address_format(address, text);
     if (dialed && why == HANDSHAKE_REFUSED_SECRET)
         kept_apart(p, apart_secret, slice_str(text));
+    else if (dialed && why == HANDSHAKE_REFUSED_ACCOUNT)
+        kept_apart(p, apart_account, slice_str(text));
     else if (dialed && why == HANDSHAKE_REFUSED_CLUSTER)
         kept_apart(p, apart_cluster, slice_str(text));
 }

@@ -9,7 +9,7 @@
  * A peer that still waits is never taken for gone. */
 #pragma once
 
-#include <stdbool.h>
+#include "net/local_peer.h"
 
 struct loop_socket;
 
@@ -19,7 +19,5 @@ bool peer_sent_no_more(const struct loop_socket *socket);
 /* Call only while no output is pending, and a reset would lose nothing. If this returns false, the
  * reset may follow. Never blocks. */
 bool peer_is_gone(int fd);
-/* Whether the peer sends no more, even if the loop has not seen that, or input is still unread. */
-bool peer_has_ended(int fd);
 /* Whether a reset or a local close has come, even if the loop has not seen it. Sends no probes. */
 bool peer_has_closed(int fd);
