@@ -96,25 +96,34 @@ static int lock_directory(const char *path)
 
 /* --- a new one --- */
 
+static void name_draft(struct snapshot_draft *draft, const char *parent, time_t at)
+{
+    char name[NAME_BYTES] = "";
+    struct tm utc;
+    strftime(name, sizeof(name), NAME_FORM, gmtime_r(&at, &utc));
+    snprintf(draft->path, sizeof(draft->path), "%s/%s", parent, name);
+    snprintf(draft->temporary, sizeof(draft->temporary), "%s/%s.tmp", parent, name);
+}
+
 int snapshot_dir_begin(const char *parent, uint64_t node, struct snapshot_draft *draft)
 {
-    time_t now = time(NULL);
+    time_t now = time(NULL), first = now + NAMES_MAX;
     draft->node = node;
-    for (time_t at = now; at < now + NAMES_MAX; at++) {
-        char name[NAME_BYTES] = "";
-        struct tm utc;
+    for (; first > now; first--) { /* a name that pruning has freed would sort too early */
+        name_draft(draft, parent, first - 1);
+        if (is_own(draft->path, node, false))
+            break;
+    }
+    for (time_t at = first; at < first + NAMES_MAX; at++) {
         struct stat info;
-        strftime(name, sizeof(name), NAME_FORM, gmtime_r(&at, &utc));
-        snprintf(draft->path, sizeof(draft->path), "%s/%s", parent, name);
-        snprintf(draft->temporary, sizeof(draft->temporary), "%s/%s.tmp", parent, name);
+        name_draft(draft, parent, at);
         if (mkdir(draft->temporary, 0750) < 0) {
             if (errno != EEXIST)
                 return status_from_errno(errno);
             continue;
         }
         /* Checked only now: while this node holds the temporary name, no other takes the final. */
-        bool is_free = lstat(draft->path, &info) < 0 || is_own(draft->path, node, false);
-        draft->fd = is_free ? lock_directory(draft->temporary) : -1;
+        draft->fd = lstat(draft->path, &info) < 0 ? lock_directory(draft->temporary) : -1;
         if (draft->fd >= 0)
             return 0;
         rmdir(draft->temporary);
@@ -124,15 +133,9 @@ int snapshot_dir_begin(const char *parent, uint64_t node, struct snapshot_draft 
 
 int snapshot_dir_end(struct snapshot_draft *draft, int status)
 {
-    /* One of the same second is exchanged for the new one, so that a kill leaves either. */
-    bool replaces = status == 0 && is_own(draft->path, draft->node, false);
-    bool exchanged = replaces && renameat2(AT_FDCWD, draft->temporary, AT_FDCWD, draft->path,
-                                           RENAME_EXCHANGE) == 0;
-    if (replaces && !exchanged) /* the file system lacks that call */
-        remove_snapshot(draft->path);
-    if (status == 0 && !exchanged && rename(draft->temporary, draft->path) < 0)
+    if (status == 0 && rename(draft->temporary, draft->path) < 0)
         status = status_from_errno(errno);
-    if (status < 0 || exchanged)
+    if (status < 0)
         remove_snapshot(draft->temporary);
     close(draft->fd);
     return status;

@@ -3,7 +3,7 @@
  *   20260131T120000Z/       a snapshot, named by its time in UTC
  *   20260131T120000Z.tmp/   one that is being made; its maker holds a flock() on the directory
  *
- * A node removes or replaces only its own snapshots. Such a one has exactly that form of name, is
+ * A node removes only its own snapshots. Such a one has exactly that form of name, is
  * no link, and has an identity with the node's id. No server has started in it: it has no lock
  * file, and its identity has no actor. An unfinished one may lack its identity, which comes last.
  * Files that others have put beside a snapshot's parts stay.
@@ -23,7 +23,7 @@ struct snapshot_draft {
     int fd; /* holds the lock */
 };
 
-/* Takes the name of this second or, if that is not the node's to replace, of the next free one. */
+/* Takes the first free name from this second on that sorts behind the node's recent snapshots. */
 int snapshot_dir_begin(const char *parent, uint64_t node, struct snapshot_draft *draft);
 /* Publishes the draft if `status` is 0, else removes it. Returns the first failure. The caller
  * syncs the parent. */
