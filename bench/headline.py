@@ -45,8 +45,8 @@ class Group:
 
 
 @contextlib.contextmanager
-def one_node(plan: Plan) -> typing.Iterator[list[Server]]:
-    with running(Torc(plan.programs, "--shards", "1"), plan.others(*NO_REWRITE)) as servers:
+def one_node(plan: Plan, flags: tuple[str, ...] = ()) -> typing.Iterator[list[Server]]:
+    with running(Torc(plan.programs, "--shards", "1", *flags), plan.others(*NO_REWRITE, *flags)) as servers:
         for server in servers:
             fill(plan, server, plan.size(KEYS))
         yield servers
@@ -114,6 +114,8 @@ def groups(plan: Plan) -> list[Group]:
         Group("One node", one_node, servers, 15, {
             "GET": f"torc bench get --keys {keys}", "SET": f"torc bench set --keys {keys}",
             "pipelined GET": f"torc bench get -P 16 --keys {keys}", "pipelined SET": f"torc bench set -P 16 --keys {keys}"}),
+        Group("One node, synced", functools.partial(one_node, flags=SYNCED), servers, 25, {
+            "SET": f"torc bench set --keys {keys}", "pipelined SET": f"torc bench set -P 16 --keys {keys}"}),
         Group("Large sorted set", sorted_set, servers, 25, {"pipelined ZADD": f"redis-benchmark -P 16 -r {keys} ZADD zset N element:N"}),
         Group("Beyond memory", beyond_memory, 2, 40, {"pipelined GET, uniform": cold, "pipelined GET, zipf": f"{cold} --spread zipf"},
               into_page_cache),

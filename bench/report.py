@@ -25,7 +25,7 @@ QUOTED = ("These rows have the versions and method of the sections that they lin
 QUOTED_PARTS = "cluster", "cluster-queues", "failover"  # see with_quotes()
 MEDIAN_ROUND = "The rates are those of the round with the median ratio."
 SYNCED_WRITES = "Synced writes/s of 200 Redis clients, against etcd with its Go client"
-README_ROWS = "One node: GET", "One node: pipelined SET", "Large sorted set: pipelined ZADD", "Three nodes: SET", "Three nodes: MSET of 10"
+README_ROWS = "One node: GET", "One node: pipelined SET", "One node, synced: SET", "Large sorted set: pipelined ZADD", "Three nodes: SET", "Three nodes: MSET of 10"
 Blocks = list[str]  # paragraphs, tables and commands
 Pairs = list[tuple[str, str]]  # the two servers of each ratio
 
@@ -91,7 +91,8 @@ def headline(part: Result) -> Blocks:
             f"{CHART}(images/speed.svg)",
             text(f"A pipeline has 16 requests. {rounds_line(part)} A warm-up comes first. {MEDIAN_ROUND}"),
             text(f"""**One node** has {part['keys']:,} values of 100 bytes, and the **large sorted set** as many members. Torc has one
-                 shard thread."""),
+                 shard thread. All servers sync once a second (`everysec`), except in **synced** rows. There all sync before each
+                 reply (`always`), which is Torc's default."""),
             text(f"""**Beyond memory**, {part['cold_bytes'] / MIB:,.0f} MiB of values are in Torc with `{part['flags']}`, and in Kvrocks
                  with `{part['kvrocks_flags']}`. Before each round, compactions end and the files are read into
                  the operating system's page cache. So these rows measure the
@@ -649,7 +650,7 @@ def method() -> Blocks:
                  `MSET`, and `torc bench` for the rest. Options that are not stated have the tool's defaults."""),
             text("""Servers and the load generator share the cores and talk over loopback. The generator can be the limit, and the
                  nodes of a cluster compete for the cores and the disk."""),
-            text("""Unless a section says otherwise, single servers log every write and sync the log once a second. Redis and Valkey
+            text("""Unless a section says otherwise, single servers log every write and sync the log once a second (`everysec`). Redis and Valkey
                  run with `--appendonly yes --save ""`, without extra I/O threads and, in their favor, without automatic AOF
                  rewrites.""")]
 

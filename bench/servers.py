@@ -194,11 +194,13 @@ class Server:
 
 
 class Torc(Server):
+    """Unless `flags` say otherwise it syncs once a second, as its peers do by default."""
+
     def __init__(self, programs: Programs, *flags: str, name: str = "Torc") -> None:
         super().__init__(name)
         port, peer = free_ports(2)
         self.ports, self.tls_port = [port], port
-        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", "data", *flags]]
+        self.commands = [[programs.torcd, "--port", str(port), "--peer-port", str(peer), "--data-dir", "data", "--fsync", "everysec", *flags]]
 
 
 class Redis(Server):
