@@ -16,8 +16,8 @@
 #include "catalog/command.h"
 #include "catalog/missing.h"
 #include "file/text_file.h"
-#include "host/datadir.h"
 #include "host/file_read.h"
+#include "host/from_redis.h"
 #include "host/log_file.h"
 #include "host/password.h"
 #include "net/loop_probe.h"
@@ -144,10 +144,6 @@ static void tell_notes(const struct settings *settings)
         text = (const char *)notes->warnings.data + at;
         log_event(LOG_WARNING, "setting_doubtful", "text=%s", text);
     }
-    if (notes->redis_dump != NULL && !datadir_exists(settings->data_dir))
-        log_file_tell("Torc does not load the files of Redis. To bring their keys: torc import %s "
-                      "--all",
-                      notes->redis_dump);
 }
 
 /* An unknown name is an error: a mistyped one would leave its command on. */
@@ -184,6 +180,9 @@ static int serve(struct settings *settings, bool is_backup)
         log_file_tell("torcd: %s", error);
         return EXIT_USAGE;
     }
+    from_redis_choose_persistence(settings);
+    if (from_redis_refuses(settings))
+        return EXIT_USAGE;
     tell_notes(settings);
     logger_set_level((enum log_level)settings->log_level);
     signals_prepare();
@@ -245,7 +244,9 @@ int main(int argc, char **argv)
     struct config_request request;
     struct settings *settings = settings_new();
     int status;
-    if (config_load(settings, argc, argv, environ, read_settings, &request, error) < 0) {
+    int st = config_load(settings, argc, argv, environ, read_settings, &request, error);
+    config_flags_hide(argc, argv);
+    if (st < 0) {
         log_file_tell("torcd: %s", error);
         status = EXIT_USAGE;
     } else if (request.version) {

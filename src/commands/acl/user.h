@@ -7,7 +7,7 @@
  *   ( ... )  a selector: another rule set. One set alone must allow the whole command
  *
  * Differences from Redis: `#$argon2id$...` is also a valid hash. For the user `default`, nopass
- * means that each node's setting `password` applies, if it is set.
+ * means that the setting `password` applies, or the cluster's password.
  *
  * user_text() serializes a user as rules, without plaintext passwords. Users are stored and sent as
  * that text. Command rules are kept unexpanded, so they also cover commands that an upgrade adds.

@@ -62,6 +62,7 @@ void users_unref(struct users *users)
         return;
     for (unsigned i = 0; i < users->count; i++)
         user_unref(users->of[i]);
+    user_unref(users->shared);
     free(users);
 }
 
@@ -93,6 +94,7 @@ static struct users *copy(const struct users *users, unsigned at, const struct u
 {
     struct users *fresh = make(users->count + 1);
     fresh->bytes = users->bytes - (left_out != NULL ? bytes_of(left_out) : 0);
+    fresh->shared = users->shared != NULL ? user_ref(users->shared) : NULL;
     for (unsigned i = 0; i <= users->count; i++) {
         if (i == at && user != NULL)
             add(fresh, user);
@@ -126,6 +128,14 @@ struct users *users_without(const struct users *users, const struct user *user)
 {
     CHECK(user != users->preset);
     return copy(users, 0, NULL, user);
+}
+
+struct users *users_with_shared(const struct users *users, const struct user *shared)
+{
+    struct users *fresh = copy(users, 0, NULL, NULL);
+    user_unref(fresh->shared);
+    fresh->shared = shared != NULL ? user_ref(shared) : NULL;
+    return fresh;
 }
 
 bool users_untouched(const struct users *users)

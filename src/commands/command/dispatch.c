@@ -160,7 +160,7 @@ inline void dispatch_forget_tries(struct session *s)
     s->write_slowed = false;
     s->shards_wanted = s->shards_busy = 0;
     call_script_end(&s->script);
-    s->script_sought = false;
+    s->script_sought = s->password_shared = false;
     s->pings = 0;
     s->wants_node = false;
     s->fetch_error = 0;

@@ -5,6 +5,7 @@
 #include "base/list.h"
 #include "call/host.h"
 #include "command/access/denials.h"
+#include "command/access/password_start.h"
 #include "command/front.h"
 #include "command/pubsub/notices.h"
 #include "command/stats/errors.h"
@@ -70,6 +71,7 @@ struct front_group {
     uint64_t sentinel_kept;    /* atomic: the master's id, with redis-mode standalone */
     uint64_t member_client_id; /* ids in a cluster begin here: client_id.h */
     bool begins_clustered;     /* the node starts as a member, or to become one */
+    struct password_start password;
     struct front_saves saves;
     struct front_tracking tracking;
     struct rates rates;

@@ -102,6 +102,7 @@ struct session {
     bool wants_node;            /* the current script has called a command with CMD_ALL */
     struct call_script script;  /* state kept across reruns of the current command */
     bool keys_counted;          /* KEYSPACE ALTER runs again, after its keys were counted */
+    bool password_shared;       /* CONFIG SET runs again, after the cluster has its password */
     bool script_sought;         /* other nodes were already asked for this EVALSHA's text */
     int fetch_error;            /* why the current command's keys could not be read */
     uint16_t script_window; /* in a cluster: how many scripts to send together; 0: not set yet */

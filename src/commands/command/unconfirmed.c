@@ -139,7 +139,7 @@ bool unconfirmed_users_gained(const struct users *before, const struct users *no
     return false;
 }
 
-static void close_outdated(struct session *s, const char *what)
+void unconfirmed_close(struct session *s, const char *what)
 {
     if (!s->killed)
         log_event(LOG_NOTICE, "client_closed", "reason=outdated-%s address=%s", what, s->peer);
@@ -158,7 +158,7 @@ void unconfirmed_follow_users(struct front *f, const struct users *users)
         const struct user *now = users_find(users, slice_str(s->user->name));
         if ((s->authenticated && !unconfirmed_login_stands(s->user, now)) ||
             (s->certificate_refused && gained))
-            close_outdated(s, "login");
+            unconfirmed_close(s, "login");
     }
 }
 
@@ -174,7 +174,7 @@ void unconfirmed_follow_view(struct front *f, const struct cluster_view *view)
         if (s->provisional_number != 0 &&
             (db_by_number(f->shard, s->provisional_number) != (int)s->db ||
              cluster_view_db(view, s->db)->id != s->space))
-            close_outdated(s, "select");
+            unconfirmed_close(s, "select");
         if (view->trust == CLUSTER_CONFIRMED) {
             s->provisional_login = false;
             s->provisional_number = 0;

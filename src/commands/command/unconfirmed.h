@@ -39,6 +39,8 @@ bool unconfirmed_login_stands(const struct user *before, const struct user *now)
 /* Whether any user is newly enabled. A certificate that was refused may belong to that user. */
 bool unconfirmed_users_gained(const struct users *before, const struct users *now);
 
+/* Closes the session, and logs `what` was outdated. */
+void unconfirmed_close(struct session *s, const char *what);
 /* Closes sessions whose provisional login is outdated. Call before the shard installs `users` from
  * the cluster log. */
 void unconfirmed_follow_users(struct front *f, const struct users *users);

@@ -19,6 +19,7 @@ const struct wire_versions wire_versions = {
 
 const char *const wire_awaited[] = {
     "no ACL rule can name a command that is new in this release",
+    "each node of a cluster has its own password, and CONFIG SET changes only that",
     NULL,
 };
 

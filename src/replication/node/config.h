@@ -96,6 +96,8 @@ struct config_notes {
     struct buffer users; /* of each line `user ...`: "FILE:LINE" and the line, with terminators */
     struct buffer unless_joins; /* an error with a terminator, if the node has no `join` */
     char *redis_dump; /* where Redis keeps its snapshot; NULL: the file is not one of Redis */
+    enum { SAVE_UNSAID, SAVE_NEVER, SAVE_SOMETIMES } save; /* by Redis' last such directive */
+    bool memory_only; /* save "" and appendonly no: host/from_redis.h */
     bool no_tcp;      /* port 0 means no port, neither for clients nor for other nodes */
 };
 
@@ -170,6 +172,8 @@ struct config_request {
  * others'. */
 int config_load(struct settings *s, int argc, char **argv, char **environment, config_read_fn *read,
                 struct config_request *ret_request, char error[CONFIG_ERROR_BYTES]);
+/* Overwrites the secrets among the arguments, which `ps` shows to all accounts. */
+void config_flags_hide(int argc, char **argv);
 int config_parse_file(struct settings *s, const char *path, struct slice text,
                       char error[CONFIG_ERROR_BYTES]);
 /* Splits a line as redis.conf does, and appends a struct slice for each word to `words`. They point

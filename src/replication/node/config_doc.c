@@ -157,7 +157,7 @@ static const struct topic {
      NULL},
     {"Disk and snapshots",
      "persistence log-bytes-max log-segment-bytes cold-rewrite-after snapshot-every snapshot-dir "
-     "snapshot-keep save",
+     "snapshot-keep appendonly save",
      NULL},
     {"Process", "shards io-threads io-backend shutdown-timeout", NULL},
     {"Limits",
@@ -174,7 +174,7 @@ static const struct topic {
     {"etcd's API", "etcd-address etcd-port etcd-keyspace etcd-history", NULL},
     {"Recovery and debugging",
      "heal-damage accept-moved-data found-anew accept-corrupt-log emergency-login "
-     "enable-debug-command debug-tiny-nodes",
+     "ignore-redis-files enable-debug-command debug-tiny-nodes",
      NULL},
     {"Redis' encodings",
      "hash-max-listpack-entries hash-max-listpack-value list-max-listpack-size list-compress-depth "

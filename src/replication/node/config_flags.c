@@ -182,12 +182,6 @@ static bool value_is_optional(int index)
 
 /* --- flags of Redis --- */
 
-struct redis_flags {
-    struct config_redis lines;
-    bool saves;       /* the last --save asks for snapshots */
-    bool may_persist; /* nothing but `--appendonly no` has switched persistence off */
-};
-
 /* Whether a further value follows. A misplaced settings file is none, so that it gets an error. */
 static bool has_more(const struct arguments *a)
 {
@@ -210,7 +204,7 @@ static void add_word(struct buffer *words, struct slice word)
 }
 
 /* Applies the flag, its value and all further values as a line of redis.conf. */
-static int parse_line(struct redis_flags *redis, struct settings *s, struct arguments *a,
+static int parse_line(struct config_redis *redis, struct settings *s, struct arguments *a,
                       const struct flag *flag, char error[CONFIG_ERROR_BYTES])
 {
     BUFFER_AUTO struct buffer words = {0};
@@ -225,7 +219,7 @@ static int parse_line(struct redis_flags *redis, struct settings *s, struct argu
         add_word(&words, slice_str(new_name));
     while (has_more(a))
         add_word(&words, slice_str(take_value(a, true)));
-    return config_redis_line(&redis->lines, s, flag->where, (const struct slice *)words.data,
+    return config_redis_line(redis, s, flag->where, (const struct slice *)words.data,
                              (unsigned)(words.len / sizeof(value)), &index, error);
 }
 
@@ -251,29 +245,9 @@ static int parse_user(struct settings *s, struct arguments *a, const struct flag
     return 0;
 }
 
-/* With `--save 300 1 --appendonly no` Redis keeps its data, so Torc does too. A cache is the
- * exception: with persistence it would stop evicting, and fill the disk. */
-static void apply_save(const struct redis_flags *redis, struct settings *s)
-{
-    if (!redis->saves || s->persistence)
-        return;
-    if (!redis->may_persist) {
-        config_warn(s,
-                    "flag --save is ignored: persistence is no, so nothing is kept over a restart");
-    } else if (s->maxmemory_policy != POLICY_NOEVICTION) {
-        config_warn(s, "flag --save is ignored: with --appendonly no and an evicting "
-                       "maxmemory-policy, nothing is kept over a restart. To keep the cache, "
-                       "remove --appendonly no, and give its keyspace a MAXSIZE");
-    } else {
-        s->persistence = true;
-        config_warn(s, "flag --appendonly no is ignored: --save asks to keep the data, so Torc "
-                       "logs every write. To keep nothing, use --no-persistence");
-    }
-}
-
 /* --- settings --- */
 
-static int parse_setting(struct redis_flags *redis, struct settings *s, struct arguments *a,
+static int parse_setting(struct config_redis *redis, struct settings *s, struct arguments *a,
                          struct flag *flag, int index, char error[CONFIG_ERROR_BYTES])
 {
     bool optional = value_is_optional(index);
@@ -297,29 +271,27 @@ static int parse_setting(struct redis_flags *redis, struct settings *s, struct a
     return parse_line(redis, s, a, flag, unused); /* Redis may allow the value */
 }
 
-static int parse_flag(struct redis_flags *redis, struct settings *s, struct arguments *a,
+/* Of the directives that are no settings. */
+static bool is_password(struct slice name)
+{
+    return glob_match(slice_str("*auth"), name, true) ||
+           glob_match(slice_str("*-pass"), name, true);
+}
+
+static int parse_flag(struct config_redis *redis, struct settings *s, struct arguments *a,
                       struct flag *flag, char error[CONFIG_ERROR_BYTES])
 {
     int index = flag_setting(flag);
-    /* After a redis.conf, --appendonly and --io-threads are ignored as they are in that file. */
+    /* After a redis.conf, --io-threads is ignored as it is in that file. */
     bool idle = config_redis_is_idle(flag->name) &&
                 (index < 0 || index == CONFIG_INDEX_save || s->notes.redis_dump != NULL);
-    if (index >= 0 && !idle) {
-        int st = parse_setting(redis, s, a, flag, index, error);
-        if (index == CONFIG_INDEX_persistence &&
-            (s->persistence || !glob_match(slice_str("*appendonly"), flag->name, true)))
-            redis->may_persist = s->persistence;
-        return st;
-    }
+    if (index >= 0 && !idle)
+        return parse_setting(redis, s, a, flag, index, error);
     /* Only a password may begin with a dash. Any other such word is the next flag. */
-    bool is_password = glob_match(slice_str("*auth"), flag->name, true) ||
-                       glob_match(slice_str("*-pass"), flag->name, true);
     if (flag->value == NULL)
-        flag->value = take_value(a, !is_password);
+        flag->value = take_value(a, !is_password(flag->name));
     if (flag->value == NULL)
         flag->value = "";
-    if (index == CONFIG_INDEX_save) /* without a shell, "" arrives with its quotes */
-        redis->saves = flag->value[strspn(flag->value, "\"' ")] != '\0';
     return parse_line(redis, s, a, flag, error);
 }
 
@@ -448,7 +420,7 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
 {
     int st = 0;
     struct flag role = {0};
-    struct redis_flags redis = {.lines.of_flags = true, .may_persist = s->persistence};
+    struct config_redis redis = {.of_flags = true};
     for (struct arguments a = {argv, argc, 1, false}; st == 0 && a.at < argc; a.at++) {
         if (!is_flag(argv[a.at])) {
             st = parse_word(s, &a, error);
@@ -466,9 +438,34 @@ int config_flags_parse(struct settings *s, int argc, char **argv, struct config_
         else if (!parse_request(&flag, request))
             st = parse_flag(&redis, s, &a, &flag, error);
     }
-    apply_save(&redis, s);
     if (st == 0)
-        st = config_redis_end_tls(&redis.lines, s, error);
+        st = config_redis_end_tls(&redis, s, error);
     request->backup = role.value != NULL && strcmp(role.value, "backup") == 0;
     return st == 0 && role.name.len > 0 ? check_role(s, role.value, error) : st;
+}
+
+void config_flags_hide(int argc, char **argv)
+{
+    int left = 0; /* so many more words may be secret */
+    for (int i = 1; i < argc; i++) {
+        char *secret = argv[i];
+        if (left > 0 && strncmp(argv[i], "--", 2) != 0) {
+            left--;
+        } else if (is_flag(argv[i])) {
+            struct flag flag = flag_split(argv[i]);
+            flag.name.len = strcspn((const char *)flag.name.data, "= ");
+            int index = config_find(flag.name);
+            left = flag_is(&flag, "user")             ? argc
+                   : flag_is(&flag, "rename-command") ? 2
+                   : index >= 0                       ? config_secret((unsigned)index)
+                                                      : is_password(flag.name);
+            secret += strcspn(secret, "= ");
+            if (left == 0 || *secret++ == '\0')
+                continue;
+            left--;
+        } else {
+            continue;
+        }
+        memset(secret, '*', strlen(secret));
+    }
 }

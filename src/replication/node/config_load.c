@@ -138,15 +138,30 @@ static int parse_environment(struct settings *s, char **environment, char error[
 }
 
 /* A standalone node serves etcd's API only if a power cut undoes no revision. */
-static void sync_for_etcd(struct settings *s)
+static void warn_for_etcd(struct settings *s)
 {
-    if (s->etcd_address[0] == '\0' || s->join[0] != '\0' || s->expect >= 2 || !s->persistence)
-        return;
-    if (s->source[CONFIG_INDEX_fsync] == FROM_DEFAULT)
-        s->fsync = FSYNC_ALWAYS;
-    else if (s->fsync != FSYNC_ALWAYS)
+    if (s->etcd_address[0] != '\0' && s->join[0] == '\0' && s->expect < 2 && s->persistence &&
+        s->fsync != FSYNC_ALWAYS)
         config_warn(s, "etcd-address is set, but a standalone node refuses etcd's calls unless "
                        "fsync is always");
+}
+
+/* `appendonly no` alone is Redis' default, with which it keeps snapshots. Beside an evicting policy
+ * it may also mean a cache, which with persistence would stop evicting and fill the disk. */
+static int settle_appendonly(struct settings *s, char error[CONFIG_ERROR_BYTES])
+{
+    struct config_notes *n = &s->notes;
+    if (n->save == SAVE_UNSAID && s->source[CONFIG_INDEX_save] != FROM_DEFAULT)
+        n->save = SAVE_NEVER;
+    n->memory_only = !s->appendonly && n->save == SAVE_NEVER;
+    if (s->appendonly || n->save != SAVE_UNSAID || n->redis_dump != NULL || s->join[0] != '\0' ||
+        s->source[CONFIG_INDEX_persistence] != FROM_DEFAULT ||
+        s->maxmemory_policy == POLICY_NOEVICTION)
+        return 0;
+    config_error(error, "appendonly no with an evicting maxmemory-policy does not say whether to "
+                        "keep the data. For a cache in memory, add --no-persistence. To keep it on "
+                        "disk, add --persistence yes, and give the keyspace a MAXSIZE");
+    return ST_INVALID;
 }
 
 /* `tls-auth-clients yes` is Redis' default, and means nothing there without TLS. */
@@ -237,6 +252,8 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
     infer_mode(s);
     if (st == 0)
         st = settle_socket(s, error);
+    if (st == 0)
+        st = settle_appendonly(s, error);
     if (st == 0 && !request.help && !request.version && !request.markdown && !request.hash_password)
         st = config_check(s, error);
     if (st < 0)
@@ -247,7 +264,7 @@ int config_load(struct settings *s, int argc, char **argv, char **environment, c
                     "%s has no bind: Redis would listen on all addresses, and Torc listens only on "
                     "the local ones. Add 'bind *' or 'bind 127.0.0.1'",
                     *path != '\0' ? path : "--include");
-    sync_for_etcd(s);
+    warn_for_etcd(s);
     *ret_request = request;
     return 0;
 }

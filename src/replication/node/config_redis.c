@@ -171,11 +171,22 @@ static bool is_harmless(const struct idle_row *row, struct slice value)
     return row->harmless != NULL && slice_is_word(value, row->harmless);
 }
 
+static bool is_blank(struct slice value)
+{
+    while (value.len > 0 && strchr("\"' ", value.data[value.len - 1]) != NULL)
+        value.len--;
+    return value.len == 0;
+}
+
 int config_redis_idle(struct settings *s, const char *where, struct slice name, struct slice value,
                       char error[CONFIG_ERROR_BYTES])
 {
     const struct idle_row *row = idle_find(name);
     CHECK(row != NULL);
+    if (slice_is_word(name, "appendonly"))
+        s->appendonly = !slice_is_word(value, "no");
+    if (slice_is_word(name, "save")) /* without a shell, "" arrives with its quotes */
+        s->notes.save = is_blank(value) ? SAVE_NEVER : SAVE_SOMETIMES;
     if (row->verdict == IGNORED || is_harmless(row, value)) {
         note_ignored(s, name);
     } else if (row->verdict == DOUBTFUL) {

@@ -9,7 +9,7 @@
  * Any other name is an error, because it may be a mistyped `requirepass`.
  *
  * As in Redis, the last line with a name wins, the default port is 6379, and paths are relative to
- * `dir`. No directive switches persistence off. */
+ * `dir`. `save` and `appendonly` count as ignored, but are noted for host/from_redis.h. */
 #pragma once
 
 #include "node/config_row.h"

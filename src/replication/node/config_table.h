@@ -31,7 +31,7 @@
       "else only those of this machine")                                                           \
     X(SECRET, cluster_secret, "cluster-secret", NULL, "", 0, 512, NULL, START,                     \
       "secret by which the nodes of a cluster recognize one another, the same on all; empty: "     \
-      "only nodes on this machine are connected")                                                  \
+      "only nodes of this account on this machine are connected")                                  \
     X(TEXT, cluster_secret_file, "cluster-secret-file", NULL, "", 0, 1024, NULL, START,            \
       "file whose first line is the cluster-secret; empty: none")                                  \
     X(ENUM, tls, "tls", NULL, "off", 0, 0, "off=no|optional|required=yes", LIVE,                   \
@@ -146,11 +146,14 @@
       "directory of the commit log, the cold tier and the node's identity")                        \
     X(TEXT, node_id, "node-id", NULL, "", 0, 64, NULL, BIRTH,                                      \
       "name of this node: letters, digits, . _ and -; empty: one is generated")                    \
-    X(ENUM, fsync, "fsync", "appendfsync", "everysec", 0, 0, "always|everysec|never=no", START,    \
+    X(ENUM, fsync, "fsync", "appendfsync", "always", 0, 0, "always|everysec|never=no", START,      \
       "when a write is synced to disk: before its reply, once a second, or when the system "       \
-      "decides. With etcd-address, a single node defaults to always")                              \
-    X(BOOL, persistence, "persistence", "appendonly", "yes", 0, 0, NULL, START,                    \
+      "decides")                                                                                   \
+    X(BOOL, persistence, "persistence", NULL, "yes", 0, 0, NULL, START,                            \
       "keep data on disk; no: in memory only, gone at exit")                                       \
+    X(BOOL, appendonly, "appendonly", NULL, "yes", 0, 0, NULL, START,                              \
+      "as in Redis: no, together with an empty save, switches persistence off, but only on a "     \
+      "single node that has no data yet")                                                          \
     X(INT, shards, "shards", NULL, "0", 0, 64, NULL, START,                                        \
       "threads that run commands, each for a part of the keys; 0: one on up to two cores, else "   \
       "one less than there are cores, but at most one for each 128mb of memory")                   \
@@ -231,7 +234,8 @@
       "which keyspace notifications are published, in Redis' letters: KEA for all; empty: "        \
       "none. In a cluster CONFIG SET sets it for all nodes")                                       \
     X(SECRET, password, "password", "requirepass", "", 0, 512, NULL, LIVE,                         \
-      "password that AUTH asks for, or its hash as torcd --hash-password prints it; empty: none")  \
+      "password that AUTH asks for, or its hash as torcd --hash-password prints it; empty: "       \
+      "none. A cluster has one for all nodes")                                                     \
     X(TEXT, acl_file, "acl-file", "aclfile", "", 0, 1024, NULL, START,                             \
       "file of users, a line each: user NAME RULE ...; ACL LOAD reads it again, and ACL SAVE "     \
       "writes it; empty: none")                                                                    \
@@ -306,6 +310,8 @@
       "surviving node; works once for a directory")                                                \
     X(BOOL, accept_corrupt_log, "accept-corrupt-log", NULL, "no", 0, 0, NULL, START,               \
       "start although the commit log is damaged: everything after the damage is LOST")             \
+    X(BOOL, ignore_redis_files, "ignore-redis-files", NULL, "no", 0, 0, NULL, START,               \
+      "start a new single node empty, although a dump or log of Redis is in its directory")        \
     X(BOOL, heal_damage, "heal-damage", NULL, "yes", 0, 0, NULL, START,                            \
       "in a cluster, rebuild what a damaged table or blob file held from the other replicas, "     \
       "and remove the file")                                                                       \

@@ -178,8 +178,8 @@ struct node_hooks {
     /* Keeps the users over a restart, unless it has kept a later version. Blocks for a disk: for
      * background threads. NULL: nothing is kept. */
     int (*users_store)(void *ctx, uint64_t version, struct slice users);
-    /* The same for one text of cluster/view/cluster_backups.h; the last call wins. */
-    int (*backups_store)(void *ctx, const char *name, struct slice text);
+    /* The same for any short value; the last call wins. */
+    int (*meta_store)(void *ctx, const char *name, struct slice text);
     /* These are in force now, for threads that are no shards. On the first shard's. NULL: nobody
      * asks. */
     void (*users_changed)(void *ctx, struct users *users);
@@ -218,6 +218,9 @@ enum node_audit { /* how the audit log is */
                   NODE_AUDIT_REFUSES, /* it is required, and no more lines can wait */
 };
 
+/* Whether a client has to log in. NODE_DOOR_SETTING: if the setting `password` is not empty. */
+enum node_door { NODE_DOOR_SETTING, NODE_DOOR_SHUT, NODE_DOOR_OPEN };
+
 struct node {
     struct settings *settings;
     unsigned shards, partitions;
@@ -242,7 +245,7 @@ struct node {
     bool deleted;          /* atomic: node_deleted() */
     bool etcd_deleted;     /* the store that the etcd port served is gone; relaxed atomic */
     uint8_t audit;         /* enum node_audit; relaxed atomic */
-    uint8_t door;          /* not 0: rules say whom `default` is; relaxed atomic, as is: */
+    uint8_t door;          /* enum node_door; relaxed atomic, as is: */
     bool users_told; /* there are rules for users: who may log in is known to the shards alone */
     /* Files of the cold tier that are known to be damaged, and the number in the name of one
      * of them (0: not known). Relaxed atomics. */

@@ -467,6 +467,9 @@ static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
         .member = datadir_cluster(dir) != 0,
         .policy = policy,
     };
+    struct stat info; /* earlier releases let all accounts read it */
+    if (stat(path, &info) == 0 && (info.st_mode & S_IRWXO) != 0)
+        (void)chmod(path, info.st_mode & ~(mode_t)S_IRWXO);
     int st = cold_tier_open(&options, reason, sizeof(reason), &dir->tier);
     if (st == 0 && (st = disk_posix_open(path, false, &dir->tier_disk)) < 0)
         snprintf(reason, sizeof(reason), "%s", status_text(st));

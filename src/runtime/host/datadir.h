@@ -5,7 +5,8 @@
  *   torc.ballast    room for a start on a full disk: host/ballast.h
  *   log/            segments of the commit log, and how far it is synced: log/synced_file.h
  *   rocks/          the cold tier; its meta rows: "birth", "log", "life" and "anew" (below), and
- *                   "keyspaces" (node/node.h) and "users" (acl/users.h)
+ *                   "keyspaces" (node/node.h), "users" (acl/users.h) and "password"
+ *                   (command/access/password_start.h)
  *   snapshots/      copies of all this, each usable as a data directory
  *
  * "birth" is text: `partitions=256 node=NAME`, what was chosen when the directory was made.

@@ -161,6 +161,19 @@ static unsigned choose(struct defaults *d, const struct settings *s, struct disk
     return d->is_second || owner == s->port ? 0 : owner;
 }
 
+char *defaults_predict(const struct settings *s)
+{
+    struct disk *first;
+    char own_path[PATH_MAX];
+    if (s->port == 0 || s->source[CONFIG_INDEX_data_dir] != FROM_DEFAULT ||
+        disk_posix_open(s->data_dir, false, &first) < 0)
+        return mem_strdup(s->data_dir);
+    snprintf(own_path, sizeof(own_path), "%s-%d", s->data_dir, (int)s->port);
+    bool second = is_second(s, first, defaults_load(s->data_dir, DEFAULTS_CLIENT_PORT), own_path);
+    disk_posix_close(first);
+    return mem_strdup(second ? own_path : s->data_dir);
+}
+
 struct defaults defaults_begin(struct settings *s)
 {
     struct defaults d = {.turn_fd = -1};

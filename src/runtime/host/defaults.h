@@ -25,6 +25,8 @@ struct defaults {
  * datadir_open() reports them. */
 struct defaults defaults_begin(struct settings *s);
 void defaults_end(struct defaults *d);
+/* The directory that defaults_begin() would choose now. Changes nothing. The caller frees it. */
+char *defaults_predict(const struct settings *s);
 
 /* Returns the port saved in `file` of the directory `path`, or 0. */
 unsigned defaults_load(const char *path, const char *file);

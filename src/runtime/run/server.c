@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -184,7 +185,7 @@ static int node_make(struct server *server, char error[CONFIG_ERROR_BYTES])
         .config_changed = server_config_changed,
         .cluster_info = server_cluster_info,
         .users_store = server->durable ? server_users_store : NULL,
-        .backups_store = server->durable ? server_backups_store : NULL,
+        .meta_store = server->durable ? server_meta_store : NULL,
         .users_changed = server_users_changed,
         .users_read = server_users_named(server) ? server_users_read : NULL,
         .users_write = server_users_write,
@@ -270,12 +271,11 @@ bool server_begins_alone(const struct server *server)
                                 server->settings->join[0] == '\0' && server->settings->expect < 2);
 }
 
-/* In Redis `appendonly no` still keeps snapshots, so an operator may not expect this. */
 static void warn_of_no_persistence(const char *data_dir)
 {
     log_event(LOG_WARNING, "nothing_is_kept",
-              "text=persistence (appendonly) is no: all data is lost when the server stops, and "
-              "unlike Redis it takes no snapshots. Set persistence yes to keep data");
+              "text=persistence is off: all data is lost when the server stops. Set persistence "
+              "yes to keep it");
     if (datadir_exists(data_dir))
         log_event(LOG_WARNING, "data_left_unread",
                   "data_dir=%s text=this directory holds data, which is neither served nor changed "
@@ -335,8 +335,7 @@ static void banner(const struct server *server)
     if (server->socket != NULL && !server->settings->notes.no_tcp)
         log_file_tell("It also listens on socket %s.", path);
     if (!server->durable)
-        log_file_tell("Nothing is kept: persistence (appendonly) is no, so all data is lost when "
-                      "torcd stops.");
+        log_file_tell("Nothing is kept: persistence is off, so all data is lost when torcd stops.");
 }
 
 /* --- requests to stop, from any thread; the main thread looks each TICK_MS --- */
@@ -366,6 +365,8 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     server->memory.machine_bytes = machine.memory_bytes;
     server->durable = settings->persistence;
     server->is_backup = is_backup;
+    server->given_umask = umask(S_IRWXG | S_IRWXO);
+    umask(server->given_umask | S_IWGRP | S_IRWXO); /* RocksDB's files would be readable by all */
     server->dir.lock_fd = -1;
     pthread_mutex_init(&server->snapshot_lock, NULL);
     tier_alarm_init(&server->alarm);

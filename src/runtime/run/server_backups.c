@@ -22,7 +22,7 @@ int server_backups_load(struct server *server, char error[CONFIG_ERROR_BYTES])
     return 0;
 }
 
-int server_backups_store(void *ctx, const char *name, struct slice text)
+int server_meta_store(void *ctx, const char *name, struct slice text)
 {
     struct server *server = ctx;
     struct tier *tier = server->dir.tier;

@@ -28,6 +28,8 @@ static int listen_on_socket(struct server *server, char error[CONFIG_ERROR_BYTES
 {
     const struct settings *s = server->settings;
     mode_t mode = (mode_t)strtoul(s->unixsocketperm, NULL, 8);
+    if (mode == 0)
+        mode = 0777 & ~server->given_umask;
     int st = socket_file_open(s->unixsocket, mode, (int)s->tcp_backlog, &server->socket, error);
     for (unsigned i = 0; st == 0 && i < server->shared.count; i++) {
         int fd = socket_file_dup(server->socket);

@@ -54,6 +54,7 @@ struct server {
     struct server_advertise *advertise; /* NULL: advertise-host is not set, or not needed */
     atomic_bool ready;                  /* run/http/server_ready.h */
     struct retention retention;
+    mode_t given_umask; /* for the Unix socket; the process has a stricter one */
     bool durable, is_backup;
     bool keyspaces_unstored, untruncated; /* server_truncate() failed there last, and has told it */
     uint64_t clock_kept;                  /* as the file has it: host/clock_kept.h */
@@ -145,7 +146,7 @@ struct users *server_users_now(struct server *server); /* any thread; a referenc
 
 /* server_backups.c */
 int server_backups_load(struct server *server, char error[CONFIG_ERROR_BYTES]);
-int server_backups_store(void *ctx, const char *name, struct slice text);
+int server_meta_store(void *ctx, const char *name, struct slice text);
 
 /* server_process.c */
 void server_process_begin(struct server *server); /* before there are data */

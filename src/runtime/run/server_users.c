@@ -175,6 +175,26 @@ static int apply_named(struct server *server, struct users *named)
                   : tier->ops->put_meta(tier, slice_str(META_USERS_NAMED), buffer_slice(&bytes));
 }
 
+static int load_password(struct server *server)
+{
+    BUFFER_AUTO struct buffer stored = {0};
+    struct tier *tier = server->dir.tier;
+    struct password_start *start = &server->fronts->password;
+    int st = datadir_cluster(&server->dir) != 0
+                 ? tier->ops->get_meta(tier, slice_str(PASSWORD_START_NAME), &stored)
+                 : 0;
+    /* An emergency's password is for this node alone. */
+    const char *setting = server->settings->emergency_login ? "" : server->settings->password;
+    if (st == 0 || st == ST_NOTFOUND)
+        st = password_start_decode(buffer_slice(&stored), setting, start);
+    if (st < 0 || start->epoch == 0)
+        return st;
+    struct user *shared = password_user(start->edited ? start->setting : start->digest, "");
+    be_users(server, users_with_shared(server->fronts->users, shared));
+    user_unref(shared);
+    return 0;
+}
+
 int server_users_load(struct server *server, char error[CONFIG_ERROR_BYTES])
 {
     struct users *named = NULL;
@@ -189,6 +209,8 @@ int server_users_load(struct server *server, char error[CONFIG_ERROR_BYTES])
         be_users(server, users_ref(named));
     else if (named != NULL && st == 0)
         st = apply_named(server, named);
+    if (st == 0 && server->durable)
+        st = load_password(server);
     if (st < 0)
         snprintf(error, CONFIG_ERROR_BYTES, "the users in %s can't be read or stored: %s",
                  server->dir.path, status_text(st));

@@ -104,7 +104,13 @@ static bool knows_users(void *ctx)
 
 static bool matches(void *ctx, struct slice password)
 {
-    return auth_matches(((struct server_watch *)ctx)->server->shared.node, password);
+    struct server *server = ((struct server_watch *)ctx)->server;
+    const struct node *node = server->shared.node;
+    struct users *users = server_users_now(server);
+    bool right =
+        !auth_needed(node) || auth_user(node, users, slice_str(USERS_DEFAULT), password) != NULL;
+    users_unref(users);
+    return right;
 }
 
 static bool clustered(void *ctx)

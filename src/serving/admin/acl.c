@@ -18,23 +18,26 @@
 
 /* --- listing --- */
 
-/* Copies the user for display. If the setting `password` applies to all connections, the default
- * user's copy includes it, as Redis does with requirepass. */
+/* Copies the user for display. If the setting `password` or the cluster's password applies, the
+ * default user's copy includes it, as Redis does with requirepass. */
 static struct user *user_shown(const struct call *c, const struct user *u)
 {
     BUFFER_AUTO struct buffer text = {0}, rule = {0};
-    char error[USER_ERROR_BYTES];
-    const char *secret = call_settings(c)->password;
+    char error[USER_ERROR_BYTES], digest[CLUSTER_DIGEST_BYTES];
     user_text(u, &text);
     struct user *copy = user_read(slice_str(u->name), buffer_slice(&text));
     if (u != c->front->users->preset || !u->no_password)
         return copy;
-    buffer_append_str(&rule, secret[0] == '\0'                   ? "nopass"
-                             : config_is_hash(slice_str(secret)) ? "#"
-                                                                 : ">");
-    buffer_append_str(&rule, secret);
-    struct slice word = buffer_slice(&rule);
-    CHECK(user_set(copy, &word, 1, error) == 0);
+    password_digest(call_settings(c)->password, digest);
+    struct user *setting = password_user(digest, "");
+    const struct user *login = c->front->users->shared != NULL ? c->front->users->shared : setting;
+    for (unsigned i = 0; i < login->passwords.count; i++) {
+        buffer_clear(&rule);
+        buffer_printf(&rule, "#%s", login->passwords.at[i].text);
+        struct slice word = buffer_slice(&rule);
+        CHECK(user_set(copy, &word, 1, error) == 0);
+    }
+    user_unref(setting);
     return copy;
 }
 
@@ -56,16 +59,14 @@ static void reply_part(struct call *c, const struct user_part *part)
     reply_buffer(c, "channels", &text);
 }
 
-static void reply_flags(struct call *c, const struct user *u, bool local)
+static void reply_flags(struct call *c, const struct user *u)
 {
-    reply_set(c, 1u + u->no_password + (u->sanitize || u->skip_sanitize) + local);
+    reply_set(c, 1u + u->no_password + (u->sanitize || u->skip_sanitize));
     reply_text(c, u->on ? "on" : "off");
     if (u->no_password)
         reply_text(c, "nopass");
     if (u->sanitize || u->skip_sanitize)
         reply_text(c, u->sanitize ? "sanitize-payload" : "skip-sanitize-payload");
-    if (local) /* the setting `password` is valid for connections from this machine */
-        reply_text(c, "local-password");
 }
 
 void cmd_acl_getuser(struct call *c)
@@ -75,12 +76,10 @@ void cmd_acl_getuser(struct call *c)
         reply_null(c);
         return;
     }
-    bool local = found == c->front->users->preset && !found->no_password &&
-                 call_settings(c)->password[0] != '\0';
     struct user *u = user_shown(c, found);
     reply_map(c, 6);
     reply_text(c, "flags");
-    reply_flags(c, u, local);
+    reply_flags(c, u);
     reply_text(c, "passwords");
     reply_array(c, u->passwords.count);
     for (unsigned i = 0; i < u->passwords.count; i++)

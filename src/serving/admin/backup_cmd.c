@@ -127,7 +127,7 @@ static void store_run(struct work *work) /* on a background thread */
 {
     struct storing *s = container_of(work, struct storing, work);
     const struct node_hooks *hooks = &s->node->hooks;
-    s->st = hooks->backups_store(hooks->ctx, cluster_backups_name(s->report), slice_str(s->text));
+    s->st = hooks->meta_store(hooks->ctx, cluster_backups_name(s->report), slice_str(s->text));
 }
 
 static void store_done(struct work *work)
@@ -150,7 +150,7 @@ static void tell_node(struct call *c, enum node_backups_report report, const cha
 {
     struct env *env = c->shard->env;
     cluster_backups_keep(c->node, report, slice_str(text));
-    if (c->node->hooks.backups_store == NULL) { /* no persistence */
+    if (c->node->hooks.meta_store == NULL) { /* no persistence */
         reply_ok(c);
         return;
     }

@@ -34,6 +34,7 @@ struct change {
     cluster_then_fn *then;
     const char *status;    /* the reply if there is no `then`; static */
     bool judged;           /* refusals are for `then` */
+    bool spreads;          /* `then` waits for the other members, too */
     cluster_step_fn *step; /* of cluster_change_step(), in place of `then` */
     struct slice state;    /* for `step`; points behind this struct */
     struct cluster_result result;
@@ -153,7 +154,7 @@ static void on_spread(struct cluster_spread *spread)
 /* This node has it, or will not in time. */
 static void change_spread(struct change *change)
 {
-    if (change->c == NULL || change->then != NULL || change->step != NULL ||
+    if (change->c == NULL || (change->then != NULL && !change->spreads) || change->step != NULL ||
         change->result.st < 0 || !is_seen(change)) {
         change_end(change);
         return;
@@ -221,6 +222,12 @@ static void begin(struct call *c, const struct cluster_command *command,
 void cluster_change(struct call *c, const struct cluster_command *command, cluster_then_fn *then)
 {
     begin(c, command, &(struct change){.then = then, .status = "OK"});
+}
+
+void cluster_change_everywhere(struct call *c, const struct cluster_command *command,
+                               cluster_then_fn *then)
+{
+    begin(c, command, &(struct change){.then = then, .spreads = true});
 }
 
 void cluster_change_judged(struct call *c, const struct cluster_command *command,

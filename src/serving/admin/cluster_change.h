@@ -9,7 +9,11 @@
  * once afterwards; only for CMD_ASYNC. */
 typedef void cluster_then_fn(struct call *c, const struct cluster_result *result);
 void cluster_change(struct call *c, const struct cluster_command *command, cluster_then_fn *then);
-/* The same, but `then` is given refusals, too. It may begin another change instead of replying. */
+/* The same, but `then` runs once the other members that can be reached have the change. */
+void cluster_change_everywhere(struct call *c, const struct cluster_command *command,
+                               cluster_then_fn *then);
+/* As cluster_change(), but `then` is given refusals, too. It may begin another change instead of
+ * replying. */
 void cluster_change_judged(struct call *c, const struct cluster_command *command,
                            cluster_then_fn *then);
 /* One change of a series. `step` is given every outcome, also a failure `st` without a result, and

@@ -11,10 +11,13 @@
 #include "base/glob.h"
 #include "base/mem.h"
 #include "call/handlers.h"
+#include "command/access/auth.h"
 #include "command/admin.h"
 #include "command/front_state.h"
 #include "command/pending.h"
 #include "node/hits.h"
+
+#define HIDDEN "(redacted)"
 
 /* --- GET --- */
 
@@ -57,6 +60,21 @@ static void find_matching(const struct call *c, struct slice pattern, struct fou
     }
 }
 
+/* No client sees the cluster secret. Only a user with all rights sees the password, and only while
+ * the setting is the cluster's. */
+static bool is_hidden(const struct call *c, unsigned setting, struct slice value)
+{
+    const struct user *shared = c->front->users->shared;
+    char digest[CLUSTER_DIGEST_BYTES];
+    if (setting != CONFIG_INDEX_password)
+        return config_secret(setting) && value.len > 0;
+    password_digest(call_settings(c)->password, digest);
+    if (shared != NULL &&
+        strcmp(digest, shared->passwords.count > 0 ? shared->passwords.at[0].text : "") != 0)
+        return true;
+    return value.len > 0 && !c->session->user->unrestricted;
+}
+
 void cmd_config_get(struct call *c)
 {
     struct found found = {0};
@@ -88,6 +106,8 @@ void cmd_config_get(struct call *c)
         }
         if (i == CONFIG_INDEX_maxmemory_policy && keyspace_limit_policy(c) != NULL)
             text = slice_str(keyspace_limit_policy(c));
+        if (is_hidden(c, i, text))
+            text = slice_str(HIDDEN);
         if (found.name[i].data != NULL) {
             reply_bulk(c, found.name[i]);
             reply_bulk(c, text);
@@ -118,11 +138,36 @@ static int blamed(struct call *c, int arg, const char *error)
     return arg;
 }
 
+/* The setting does not apply to a `default` that has passwords of its own. An OK would say that
+ * those are revoked. */
+static int set_password(const struct call *c, struct settings *s, struct slice value,
+                        char error[CONFIG_ERROR_BYTES])
+{
+    const struct user *u = c->front->users->preset;
+    if (slice_equal(value, slice_str(HIDDEN))) {
+        snprintf(error, CONFIG_ERROR_BYTES, "that is what CONFIG GET shows in place of a password");
+        return ST_INVALID;
+    }
+    if (u->no_password || u->passwords.count == 0 ||
+        (u->passwords.count == 1 && user_password_is(u, value)))
+        return config_set(s, CONFIG_INDEX_password, value, FROM_COMMAND, error);
+    snprintf(error, CONFIG_ERROR_BYTES,
+             "ACL rules have given the user default its passwords. To replace them: ACL SETUSER "
+             "default resetpass >password");
+    return ST_INVALID;
+}
+
 /* In a keyspace with a limit, maxmemory-policy takes only the value that it shows. */
 static int set_value(const struct call *c, struct settings *s, unsigned setting, struct slice value,
                      char error[CONFIG_ERROR_BYTES])
 {
     const char *policy = keyspace_limit_policy(c);
+    if (setting == CONFIG_INDEX_password && auth_password_awaits_cluster(c)) {
+        snprintf(error, CONFIG_ERROR_BYTES, "in a cluster it can't be set inside a transaction");
+        return ST_INVALID;
+    }
+    if (setting == CONFIG_INDEX_password)
+        return set_password(c, s, value, error);
     if (setting != CONFIG_INDEX_maxmemory_policy || policy == NULL)
         return config_set(s, setting, value, FROM_COMMAND, error);
     if (slice_is_word(value, policy))
@@ -180,14 +225,41 @@ static bool set_pairs(struct call *c, struct settings *s)
     return true;
 }
 
-/* In a cluster the events are wanted of all nodes: its log keeps them. */
-static void set_events(struct call *c)
+/* The command runs again, and sets this node's own setting for CONFIG GET and CONFIG REWRITE. */
+static void on_password_shared(struct call *c, const struct cluster_result *result)
+{
+    c->session->password_shared = true;
+    c->pending->again = true;
+}
+
+static void share_password(struct call *c)
+{
+    char error[CONFIG_ERROR_BYTES], digest[CLUSTER_DIGEST_BYTES];
+    struct settings *fresh = settings_clone(call_settings(c));
+    if (set_password(c, fresh, call_arg(c, 3), error) < 0 || config_check(fresh, error) < 0) {
+        reply_set_error(c, 2, error);
+    } else {
+        password_digest(fresh->password, digest);
+        const struct cluster_command command = {
+            .code = CLUSTER_PASSWORD,
+            .password = {.step = PASSWORD_SET, .digest = slice_str(digest)}};
+        cluster_change_everywhere(c, &command, on_password_shared);
+    }
+    settings_unref(fresh);
+}
+
+/* The cluster log keeps the password and the events for all nodes. */
+static void set_shared(struct call *c)
 {
     uint32_t classes;
     if (cluster_look(c) == NULL) /* replied: it waits for its cluster */
         return;
     if (c->argc != 4)
-        reply_set_error(c, 2, "in a cluster notify-keyspace-events is set for all nodes, alone");
+        reply_set_error(c, 2,
+                        "in a cluster requirepass and notify-keyspace-events are set for all "
+                        "nodes, each alone");
+    else if (config_find(call_arg(c, 2)) == CONFIG_INDEX_password)
+        share_password(c);
     else if (event_classes_parse(call_arg(c, 3), &classes) < 0)
         reply_set_error(c, 2, EVENT_CLASSES_ERROR);
     else
@@ -201,7 +273,7 @@ void cmd_config_set(struct call *c)
         return;
     }
     if (c->pending != NULL) { /* relay_special.c */
-        set_events(c);
+        set_shared(c);
         return;
     }
     if (node_loading(c->node)) {

@@ -47,7 +47,7 @@ void cmd_flushall(struct call *c)
 {
     if (!parse_flush(c) || !ids_left(c, NODE_SPACES))
         return;
-    uint64_t spared = permit_flushall_spares(c->session);
+    uint64_t spared = permit_flushall_spares(c->front, c->db);
     for (unsigned db = 0; db < NODE_SPACES; db++)
         if (!(spared >> db & 1))
             watch_before_change(c, db, db);

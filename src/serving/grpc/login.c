@@ -56,7 +56,10 @@ static const uint8_t *signing_key(const struct grpc_port *port)
 static void make_mac(const struct grpc_port *port, const uint8_t key[GRPC_SECRET_BYTES],
                      const struct user *u, const uint8_t expiry[8], uint8_t ret_mac[MAC_BYTES])
 {
+    const struct user *login = users_login(port->front->users, u);
     const char *setting = u == port->front->users->preset ? grpc_settings(port)->password : "";
+    if (login != u) /* the cluster's, which is the same at all nodes */
+        setting = login->passwords.count > 0 ? login->passwords.at[0].text : "";
     crypto_generichash_state state;
     crypto_generichash_init(&state, key, GRPC_SECRET_BYTES, MAC_BYTES);
     crypto_generichash_update(&state, expiry, 8);

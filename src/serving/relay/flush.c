@@ -376,7 +376,7 @@ static void flush(struct call *c, bool all)
     if (!route_layer_known(c))
         return;
     const struct cluster_keyspace *k = cluster_view_db(r->view, c->db);
-    const uint64_t spared = all ? permit_flushall_spares(c->session) : 0;
+    const uint64_t spared = all ? permit_flushall_spares(c->front, c->db) : 0;
     const uint32_t keyspace = spared != 0 ? cluster_view_db(r->view, 0)->id : all ? 0 : k->id;
     const uint64_t epoch = all ? 0 : k->epoch;
     uint64_t dbs = UINT64_C(1) << c->db;

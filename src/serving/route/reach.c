@@ -301,6 +301,7 @@ static void users_follow(struct front *f, const struct cluster_view *view)
         view->trust != CLUSTER_CONFIRMED)
         return; /* the stored users are newer than the state that the log has replayed so far */
     CHECK(users_decode(bytes, &users) == 0); /* the state was looked at */
+    users->shared = f->users->shared != NULL ? user_ref(f->users->shared) : NULL;
     unconfirmed_follow_users(f, users);
     permit_follow(f, users, NULL);
     __atomic_store_n(&f->users_epoch, epoch, __ATOMIC_RELEASE); /* ACL SETUSER waits for it */
@@ -436,6 +437,7 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
         retire_replayed(f, view);
     events_bring(f);
     users_follow(f, view);
+    password_follow(f, view);
     functions_follow(f);
     unconfirmed_follow_view(f, view);
     rights_follow(f, view);

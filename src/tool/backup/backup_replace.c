@@ -358,20 +358,33 @@ void backup_replace_say_unchanged(struct failure *failure)
         failure_set(failure, why.status, UNCHANGED "%.600s", why.text);
 }
 
+/* name: the keyspace to run it in; NULL: the current one. */
+static int flush(struct client *client, const char *name, const char *command,
+                 struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply reply = {0};
+    bool created;
+    int st = name != NULL ? keyspaces_use(client, name, false, failure, &created) : 0;
+    if (st == 0)
+        st = retry_call_words(client, failure, &reply, 1, &command);
+    if (st == 0 && reply.type == RESP_REPLY_ERROR)
+        st = failure_set(failure, ST_DENIED, "%s: %s%s", command, (const char *)reply.data,
+                         client_advice(&reply));
+    return st;
+}
+
 int backup_replace_delete(struct client *client, const struct backup_selection *only,
                           struct failure *failure)
 {
-    REPLY_AUTO struct resp_reply reply = {0};
     const char *name = backup_selection_target(only, only->keyspace);
-    const char *flush = name != NULL ? "FLUSHDB" : "FLUSHALL";
-    bool created;
+    struct keyspaces left = {0};
     CHECK(only->replace);
     CHECK(only->match == NULL);
-    int st = name != NULL ? keyspaces_use(client, name, false, failure, &created) : 0;
-    if (st == 0)
-        st = retry_call_words(client, failure, &reply, 1, &flush);
-    if (st == 0 && reply.type == RESP_REPLY_ERROR)
-        st = failure_set(failure, ST_DENIED, "%s: %s%s", flush, (const char *)reply.data,
-                         client_advice(&reply));
+    int st = flush(client, name, name != NULL ? "FLUSHDB" : "FLUSHALL", failure);
+    if (st == 0 && name == NULL)
+        st = keyspaces_list(client, true, failure, &left);
+    for (size_t i = 0; st == 0 && i < left.count; i++) /* only there does it delete etcd's store */
+        st = flush(client, left.rows[i].name, "FLUSHALL", failure);
+    keyspaces_free(&left);
     return st;
 }

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "call/handlers.h"
+#include "cluster/view/cluster_view.h"
 #include "command/access/audit.h"
 #include "command/access/permit.h"
 #include "command/admit.h"
@@ -65,19 +66,15 @@ static bool let_in(struct call *c, const struct user *u)
     return noted;
 }
 
-/* The setting `password`, where it counts for that user: for `default`, as long as no rule says
- * another one; and then still for who is on this machine, so that whoever can edit the settings is
- * not kept out. NULL: it does not. */
-static const char *secret_for(const char *secret, const struct users *users, const struct user *u,
-                              bool local)
+/* The setting `password` if it applies to the user, else NULL. */
+static const char *secret_for(const char *secret, const struct users *users, const struct user *u)
 {
-    bool counts = u == users->preset && (u->no_password || (local && secret[0] != '\0'));
-    return counts ? secret : NULL;
+    return u == users->preset && u->no_password && users->shared == NULL ? secret : NULL;
 }
 
 static const char *own_secret(const struct call *c, const struct user *u)
 {
-    return secret_for(call_settings(c)->password, c->front->users, u, c->session->peer_local);
+    return secret_for(call_settings(c)->password, c->front->users, u);
 }
 
 /* In an emergency the setting `password` lets in whoever is on this machine, whatever rules say. */
@@ -149,8 +146,9 @@ static const struct user *still_matched(const struct auth_check *check)
         return NULL;
     const char *secret = own_secret(c, u);
     bool counts = secret != NULL && strcmp(secret, check->matched) == 0;
-    for (unsigned i = 0; i < u->passwords.count; i++)
-        counts |= strcmp(u->passwords.at[i].text, check->matched) == 0;
+    const struct user_items *passwords = &users_login(check->front->users, u)->passwords;
+    for (unsigned i = 0; i < passwords->count; i++)
+        counts |= strcmp(passwords->at[i].text, check->matched) == 0;
     return counts ? u : NULL;
 }
 
@@ -249,7 +247,8 @@ static const char *secret_of(const struct node *node)
 
 bool auth_needed(const struct node *node)
 {
-    return __atomic_load_n(&node->door, __ATOMIC_RELAXED) != 0 || secret_of(node)[0] != '\0';
+    enum node_door door = __atomic_load_n(&node->door, __ATOMIC_RELAXED);
+    return door == NODE_DOOR_SETTING ? secret_of(node)[0] != '\0' : door == NODE_DOOR_SHUT;
 }
 
 bool auth_known(const struct node *node)
@@ -257,15 +256,11 @@ bool auth_known(const struct node *node)
     return !__atomic_load_n(&node->users_told, __ATOMIC_ACQUIRE);
 }
 
-bool auth_matches(const struct node *node, struct slice password)
+bool auth_password_awaits_cluster(const struct call *c)
 {
-    const char *secret = secret_of(node);
-    if (secret[0] == '\0')
-        return true;
-    if (!config_is_hash(slice_str(secret)))
-        return secret_equal(password, secret);
-    return password.len <= AUTH_PASSWORD_BYTES_MAX &&
-           node->hooks.password_matches(secret, password);
+    const struct cluster_view *view = c->shard->view;
+    return cluster_view_clustered(view) && view->cluster != 0 && node_upgrade_finished(c->node) &&
+           !c->session->password_shared;
 }
 
 /* Those that take time to compare. */
@@ -279,17 +274,18 @@ static void slow_hashes(const struct user *u, const char *secret, struct buffer 
 }
 
 const struct user *auth_user(const struct node *node, const struct users *users, struct slice name,
-                             struct slice password, bool local)
+                             struct slice password)
 {
     const struct user *u = users_find(users, name);
     BUFFER_AUTO struct buffer hashes = {0};
     if (u == NULL || !u->on || password.len > AUTH_PASSWORD_BYTES_MAX)
         return NULL;
-    const char *secret = secret_for(secret_of(node), users, u, local);
+    const char *secret = secret_for(secret_of(node), users, u);
+    const struct user *login = users_login(users, u);
     bool plain = secret != NULL && secret[0] != '\0' && !config_is_hash(slice_str(secret));
-    if ((plain && secret_equal(password, secret)) || user_password_is(u, password))
+    if ((plain && secret_equal(password, secret)) || user_password_is(login, password))
         return u;
-    slow_hashes(u, secret, &hashes);
+    slow_hashes(login, secret, &hashes);
     return hashes.len > 0 && matching_hash(node, &hashes, password) != NULL ? u : NULL;
 }
 
@@ -331,14 +327,15 @@ enum auth_result auth_try(struct call *c, struct slice user, struct slice passwo
         return try_hashes(c, u, &hashes, password, arg, then);
     }
     const char *secret = own_secret(c, u);
+    const struct user *login = users_login(c->front->users, u);
     bool plain = secret != NULL && !config_is_hash(slice_str(secret));
     /* Named, and without any password. One for certificates would be open to who shows none. */
-    bool open =
-        secret == NULL && u->no_password && call_settings(c)->tls_auth_clients_user == TLS_USER_OFF;
+    bool open = secret == NULL && login->no_password &&
+                (login != u || call_settings(c)->tls_auth_clients_user == TLS_USER_OFF);
     if (open || (plain && (secret[0] == '\0' || secret_equal(password, secret))) ||
-        user_password_is(u, password))
+        user_password_is(login, password))
         return let_in(c, u) ? AUTH_YES : AUTH_NO;
-    slow_hashes(u, secret, &hashes);
+    slow_hashes(login, hashed ? setting : secret, &hashes);
     return try_hashes(c, u, &hashes, password, arg, then);
 }
 

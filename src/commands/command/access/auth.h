@@ -1,5 +1,5 @@
 /* Passwords: AUTH, and HELLO's AUTH. Whose they are is in users.h; `default` has the setting
- * `password`, unless rules say otherwise.
+ * `password` or the cluster's password, unless rules say otherwise.
  *
  * A password in the settings is plain text, compared in constant time at once, or an argon2id hash
  * (CONFIG_HASH_PREFIX); those of users are SHA-256, or such hashes. An argon2id one takes about a
@@ -31,16 +31,16 @@ enum auth_result auth_try(struct call *c, struct slice user, struct slice passwo
  * there is one; never `default`. */
 void auth_certificate(struct session *s, struct slice name);
 
-/* From any thread, without a session, of `default`. The last one takes its time where a hash is
- * kept, and is to be asked only where the setting `password` is all that there is: auth_known(). */
+/* From any thread. auth_known(): `default` is the only user, and no rule has changed it. */
 bool auth_needed(const struct node *node);
 bool auth_known(const struct node *node);
-bool auth_matches(const struct node *node, struct slice password);
 /* Of any user, from any thread that has them, without a session; takes its time where a hash is
- * kept. NULL: the password is wrong, or the user needs none: that proves nothing. local: the other
- * side is on this machine. */
+ * kept. NULL: the password is wrong, or the user needs none: that proves nothing. */
 const struct user *auth_user(const struct node *node, const struct users *users, struct slice name,
-                             struct slice password, bool local);
+                             struct slice password);
+
+/* Whether this CONFIG SET has to bring the password to the cluster log before it is set here. */
+bool auth_password_awaits_cluster(const struct call *c);
 
 void auth_front_drain(struct front *f); /* closes those that wait */
 void auth_front_free(struct front *f);  /* all sessions are gone, nothing runs any more */

@@ -12,7 +12,7 @@ struct flush_request flush_log_request(const struct call *c, struct slice keyspa
 {
     const struct cluster_view *view = c->shard->view;
     struct flush_request r = {.command = c->command, .at_ms = front_wall_ms(c->front)};
-    r.spares_etcd = c->command->does == DO_flushall && permit_flushall_spares(c->session) != 0;
+    r.spares_etcd = c->command->does == DO_flushall && permit_flushall_spares(c->front, c->db) != 0;
     snprintf(r.keyspace, sizeof(r.keyspace), "%.*s", (int)keyspace.len,
              (const char *)keyspace.data);
     snprintf(r.user, sizeof(r.user), "%s", c->session->user->name);

@@ -10,7 +10,6 @@
 #include "command/sentinel.h"
 #include "command/tracking/tracker.h"
 #include "command/unconfirmed.h"
-#include "etcd/commands.h"
 #include "node/config.h"
 
 /* --- refusals --- */
@@ -97,17 +96,10 @@ bool permit_etcd_port(const struct front *f, const struct user *u, const struct 
            permit_keyspace(f, u, etcd_db(f));
 }
 
-uint64_t permit_flushall_spares(const struct session *s)
+uint64_t permit_flushall_spares(const struct front *f, unsigned own_db)
 {
-    int db = etcd_db(s->front);
-    if (db < 0 || (unsigned)db == s->db || permit_keyspace(s->front, s->user, db))
-        return 0;
-    const struct slice argv[] = {slice_str("etcd"), slice_str(""), slice_str(ETCD_STORE_KEY)};
-    for (const struct command *cmd = command_table; cmd < command_table + command_table_len; cmd++)
-        if (cmd->group == GROUP_ETCD && cmd->first > 0 &&
-            rights_by_name(s->user, cmd, argv, ARRAY_SIZE(argv)))
-            return 0;
-    return UINT64_C(1) << db;
+    int db = etcd_db(f);
+    return db > 0 && (unsigned)db != own_db ? UINT64_C(1) << db : 0;
 }
 
 /* The wording of Redis 7.4. */
@@ -210,15 +202,12 @@ const char *permit_called(const struct call *outer, struct audit_calls *calls,
 
 /* --- a connection's user --- */
 
-static bool is_open(const struct front *f, const struct user *u)
-{
-    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
-    return u->on && u->no_password && settings->password[0] == '\0';
-}
-
 bool permit_is_open(const struct front *f)
 {
-    return is_open(f, f->users->preset);
+    const struct settings *settings = __atomic_load_n(&f->node->settings, __ATOMIC_ACQUIRE);
+    const struct users *users = f->users;
+    return users->preset->on && users_login(users, users->preset)->no_password &&
+           (users->shared != NULL || settings->password[0] == '\0');
 }
 
 void permit_choose_path(struct session *s)
@@ -326,7 +315,10 @@ static void follow(struct session *s, const struct users *users, struct session 
 static void tell_node(const struct front *f, struct users *users)
 {
     const struct user *u = users->preset;
-    __atomic_store_n(&f->node->door, !u->on || !u->no_password, __ATOMIC_RELAXED);
+    enum node_door door = !u->on || !users_login(users, u)->no_password ? NODE_DOOR_SHUT
+                          : users->shared != NULL                       ? NODE_DOOR_OPEN
+                                                                        : NODE_DOOR_SETTING;
+    __atomic_store_n(&f->node->door, (uint8_t)door, __ATOMIC_RELAXED);
     __atomic_store_n(&f->node->users_told, !users_untouched(users), __ATOMIC_RELEASE);
     if (f->shard->id == 0 && f->node->hooks.users_changed != NULL)
         f->node->hooks.users_changed(f->node->hooks.ctx, users);

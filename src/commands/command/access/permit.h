@@ -29,9 +29,9 @@ bool permit_etcd_port(const struct front *f, const struct user *u, const struct 
                       const struct slice *argv, int argc);
 /* Whether the user could select that keyspace. `db` is -1 for one that this node does not know. */
 bool permit_keyspace(const struct front *f, const struct user *u, int db);
-/* The keyspaces that the session's FLUSHALL leaves, as a bitmask: etcd-keyspace, if its user can
- * reach the store on neither port. */
-uint64_t permit_flushall_spares(const struct session *s);
+/* The keyspaces that a session's FLUSHALL leaves, as a bitmask: etcd-keyspace, unless that is
+ * the session's own or keyspace 0. */
+uint64_t permit_flushall_spares(const struct front *f, unsigned own_db);
 /* Logs a denial whose reason is not in the user's rules. */
 void permit_note_refused(struct session *s, const struct command *cmd, const struct slice *argv,
                          int argc);

@@ -68,7 +68,7 @@ void multi_spaces_follow(struct spaces *at, const struct queued *q)
     } else if (q->command->does == DO_flushdb) {
         at->fresh[at->db] = true;
     } else if (q->command->does == DO_flushall) {
-        uint64_t spared = permit_flushall_spares(at->session);
+        uint64_t spared = permit_flushall_spares(at->session->front, at->db);
         for (unsigned i = 0; i < NODE_SPACES; i++)
             at->fresh[i] |= !(spared >> i & 1);
     } else if (q->command->does == DO_swapdb) {

@@ -101,7 +101,7 @@ static bool is_secret(const struct timing_item *what, int arg)
     if (what->command->does != DO_config_set || arg < 3 || arg % 2 == 0)
         return false;
     int setting = config_find(what->argv[arg - 1]);
-    return setting >= 0 && config_secret((unsigned)setting);
+    return setting < 0 || config_secret((unsigned)setting); /* masterauth, or a typing error */
 }
 
 void slowlog_add(struct front *f, const struct timing_item *what, const struct session *s,

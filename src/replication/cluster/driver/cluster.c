@@ -74,6 +74,7 @@ int cluster_create(const struct cluster_options *options, struct cluster **ret_c
     c->group = node->partitions;
     c->id = options->cluster;
     c->trust = c->id != 0 ? CLUSTER_STARTING : CLUSTER_CONFIRMED;
+    c->origin = c->id != 0 ? CLUSTER_RESTARTED : CLUSTER_JOINED;
     c->unverified = c->id != 0 && !PLANTED(started_counts_at_once);
     c->joins = options->join;
     c->founding = options->founding;
@@ -293,6 +294,7 @@ static void view_make(struct cluster *c)
     v->self = c->options.self;
     v->serial = ++c->serial;
     v->cluster = c->id;
+    v->origin = (uint8_t)c->origin;
     v->grouped = c->grouped;
     v->clock_ok = c->clock_ok;
     /* A standalone node that becomes a member has served by its own users and keyspaces. */

@@ -178,6 +178,7 @@ static void founding(struct cluster *c)
     if (c->founders.count > 1)
         shard_finish_upgrade(c->shard, false); /* the cluster's state says so from now on */
     c->id = hash_of(c, HASH_CLUSTER, &c->founders);
+    c->origin = CLUSTER_FOUNDED;
     move(c, CLUSTER_IDENTIFYING);
     c->options.hooks.identify(c->options.hooks.ctx, c->id);
 }

@@ -140,6 +140,7 @@ struct cluster {
     bool awake; /* false: there is nobody else, and nothing to do */
     struct sm phase;
     uint64_t id; /* of the cluster; 0: none yet */
+    enum cluster_origin origin;
     struct cluster_shard *shards[NODE_SHARDS_MAX];
     bool draining; /* atomic */
 

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/plural.h"
 #include "cluster/state/cluster_leader_zone.h"
+#include "cluster/state/cluster_password.h"
 #include "cluster/state/cluster_seed.h"
 #include "cluster/status/cluster_builds.h"
 #include "cluster/status/cluster_health.h"
@@ -607,6 +608,17 @@ static void step_certificate_files(const struct cluster_facts *f, struct cluster
                  c.unusable_at != 0 ? cluster_look_name(f->view, c.unusable_at) : "");
 }
 
+static void step_password(const struct cluster_view *view, struct cluster_health *h)
+{
+    uint64_t awaited = cluster_password_awaited(view->state);
+    if (awaited != 0)
+        add_step(h, awaited,
+                 "give all nodes one password with CONFIG SET requirepass: each has its own until "
+                 "node %s confirms that its setting is that of node %s",
+                 cluster_look_name(view, awaited),
+                 cluster_look_name(view, cluster_passwords(view->state).offerer));
+}
+
 /* Only once every member runs this release, so that the command would be accepted. */
 static void steps_finish(const struct cluster_facts *f, struct cluster_health *h)
 {
@@ -665,6 +677,8 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, 0, "%s", text);
     if (h->risks != NULL)
         steps_spread(f, h);
+    if (h->risks != NULL)
+        step_password(f->view, h);
     steps_finish(f, h);
     if (h->steps_omitted > 0)
         snprintf(h->steps[h->step_count++].text, CLUSTER_REASON_BYTES,

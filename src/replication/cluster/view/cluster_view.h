@@ -90,6 +90,9 @@ enum cluster_trust {
     CLUSTER_UNCONFIRMED, /* not known, and the node serves by the state that it has */
 };
 
+/* How this process came to be a member. */
+enum cluster_origin { CLUSTER_JOINED, CLUSTER_FOUNDED, CLUSTER_RESTARTED };
+
 #define CLUSTER_WAITS_BYTES 150
 
 struct cluster_view {
@@ -103,6 +106,7 @@ struct cluster_view {
     bool clock_ok;       /* the wall clock is within max-clock-skew of the majority's */
     bool removed;        /* this node was removed from the cluster: it serves nothing */
     uint8_t trust;       /* enum cluster_trust */
+    uint8_t origin;      /* enum cluster_origin */
     bool disk_short;     /* that of any other node is */
     const char *trouble; /* what keeps this node out, for people; NULL: nothing. Static */
     char waits[CLUSTER_WAITS_BYTES]; /* what it waits for, while it is no member; "": not known */

@@ -43,8 +43,8 @@ void http_login_free(struct http_login *l)
 
 /* The cache key covers all that the result depends on. So a change of this user's rules invalidates
  * the entry, and a change of other users does not. */
-static void hash_login(const struct http_login *l, const struct user *u, struct slice login,
-                       bool local, uint8_t ret_hash[HASH_BYTES])
+static void hash_login(const struct http_login *l, const struct users *users, const struct user *u,
+                       struct slice login, uint8_t ret_hash[HASH_BYTES])
 {
     BUFFER_AUTO struct buffer rules = {0};
     const struct settings *s = __atomic_load_n(&l->server->shared.node->settings, __ATOMIC_ACQUIRE);
@@ -52,10 +52,11 @@ static void hash_login(const struct http_login *l, const struct user *u, struct 
     crypto_generichash_init(&state, l->key, sizeof(l->key), HASH_BYTES);
     crypto_generichash_update(&state, (const uint8_t *)&login.len, sizeof(login.len));
     crypto_generichash_update(&state, login.data, login.len);
-    crypto_generichash_update(&state, (const uint8_t *)&local, sizeof(local));
     crypto_generichash_update(&state, (const uint8_t *)s->password, strlen(s->password) + 1);
     if (u != NULL)
         user_text(u, &rules);
+    if (users->shared != NULL)
+        user_text(users->shared, &rules);
     crypto_generichash_update(&state, rules.data, rules.len);
     crypto_generichash_final(&state, ret_hash, HASH_BYTES);
 }
@@ -67,12 +68,12 @@ static bool may_run(const struct user *u, const struct slice *argv, int argc)
 }
 
 static enum login judge(const struct http_login *l, const struct users *users, struct slice name,
-                        struct slice password, bool local)
+                        struct slice password)
 {
     const struct slice status[] = {slice_str("status")};
     const struct slice list[] = {slice_str("keyspace"), slice_str("list")};
     const struct slice info[] = {slice_str("keyspace"), slice_str("info"), slice_str("0")};
-    const struct user *u = auth_user(l->server->shared.node, users, name, password, local);
+    const struct user *u = auth_user(l->server->shared.node, users, name, password);
     if (u == NULL)
         return LOGIN_NONE;
     if (!may_run(u, status, 1))
@@ -83,7 +84,6 @@ static enum login judge(const struct http_login *l, const struct users *users, s
 static enum login look(struct http_login *l, const struct users *users, struct slice text,
                        const struct http_reader *reader, const struct user **ret_named)
 {
-    bool local = reader->from == HTTP_FROM_HERE;
     const struct node *node = l->server->shared.node;
     BUFFER_AUTO struct buffer login = {0};
     uint8_t hash[HASH_BYTES];
@@ -96,15 +96,14 @@ static enum login look(struct http_login *l, const struct users *users, struct s
     size_t name_len = (size_t)(colon - login.data);
     struct slice name = slice_make(login.data, name_len);
     *ret_named = users_find(users, name);
-    hash_login(l, *ret_named, buffer_slice(&login), local, hash);
+    hash_login(l, users, *ret_named, buffer_slice(&login), hash);
     for (unsigned i = 0; i < KNOWN; i++)
         if (l->known[i].result != LOGIN_NONE &&
             sodium_memcmp(hash, l->known[i].hash, HASH_BYTES) == 0)
             return l->known[i].result;
     if (login_pause_waits(&l->pause, &reader->address, os_mono_us()))
         return LOGIN_WAITS;
-    enum login result =
-        judge(l, users, name, slice_make(colon + 1, login.len - name_len - 1), local);
+    enum login result = judge(l, users, name, slice_make(colon + 1, login.len - name_len - 1));
     if (result == LOGIN_NONE) {
         char address[PEER_ADDRESS_TEXT_BYTES];
         login_pause_begin(&l->pause, &reader->address, os_mono_us());

@@ -60,7 +60,7 @@ static void test_defaults_format_and_parse_back(void **state)
     struct settings *s = settings_new();
     char out[CONFIG_VALUE_BYTES_MAX];
     assert_int_equal(s->port, 7400);
-    assert_int_equal(s->fsync, FSYNC_EVERYSEC);
+    assert_int_equal(s->fsync, FSYNC_ALWAYS);
     assert_int_equal(s->log_level, LOG_NOTICE);
     assert_int_equal(config_check(s, error), 0);
     for (unsigned i = 0; i < CONFIG_COUNT; i++) {

@@ -61,23 +61,59 @@ static void expect(const char *line, const char *name, const char *value, const 
     settings_unref(s);
 }
 
-static void test_save_keeps_persistence_on(void **state)
+static void test_only_both_directives_ask_for_no_persistence(void **state)
 {
-    static const char kept[] = "--appendonly no is ignored", lost[] = "--save is ignored";
-    expect("--save|300|1|--appendonly|no", "persistence", "yes", kept);
-    expect("--appendonly=no|--save|300 1", "persistence", "yes", kept);
-    expect("--save||--save 300 1|--appendonly no", "persistence", "yes", kept);
-    expect("--save|1|1|--maxmemory-policy|allkeys-lru", "persistence", "yes", NULL);
-    expect("--save|", "persistence", "yes", NULL);
-    expect("--appendonly|no", "persistence", "no", NULL);
-    expect("--save|1|1|--save||--appendonly|no", "persistence", "no", NULL);
-    expect("--save|--appendonly|no", "persistence", "no", NULL);
-    expect("--save|\"\"|--appendonly|no", "persistence", "no", NULL);
-    expect("--save ''|--appendonly no", "persistence", "no", NULL);
-    expect("--no-persistence|--save|1|1|--appendonly|no", "persistence", "no", lost);
-    expect("--appendonly|no|--save|1|1|--persistence|no", "persistence", "no", lost);
-    expect("-c|persistence = no|--save|1|1|--appendonly|no", "persistence", "no", lost);
-    expect("--save|1|1|--appendonly|no|--maxmemory-policy|volatile-ttl", "persistence", "no", lost);
+    static const struct {
+        const char *line;
+        bool memory_only;
+    } rows[] = {
+        {"--appendonly|no", false},
+        {"--save|", false},
+        {"--appendonly=no|--save|300 1", false},
+        {"--save||--save 300 1|--appendonly no", false},
+        {"--save|1|1|--appendonly|no|--maxmemory-policy|volatile-ttl", false},
+        {"--appendonly|no|--maxmemory-policy|volatile-ttl|--persistence|yes", false},
+        {"--appendonly|no|--maxmemory-policy|volatile-ttl|--join|h:1", false},
+        {"-c|appendonly = no", false},
+        {"-c|bind h\nappendonly no\nmaxmemory-policy allkeys-lru", false},
+        {"-c|bind h\nsave \"\"\nappendonly no|--appendonly|yes", false},
+        {"--save|1|1|--save||--appendonly|no", true},
+        {"--save|--appendonly|no", true},
+        {"--save|\"\"|--appendonly|no", true},
+        {"--save ''|--appendonly no", true},
+        {"-c|appendonly = no\nsave = \"\"", true},
+        {"-c|bind h\nsave \"\"|--appendonly|no", true},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct settings *s = load(rows[i].line);
+        if (s == NULL || !s->persistence || s->notes.memory_only != rows[i].memory_only)
+            fail_msg("%s: %s", rows[i].line, s == NULL ? error : "wrong result");
+        settings_unref(s);
+    }
+}
+
+static void test_secrets_are_overwritten(void **state)
+{
+    static const char *const rows[][2] = {
+        {"--password|-ab|--port|1", "--password|***|--port|1"},
+        {"-requirepass=ab|-port=1", "-requirepass=**|-port=1"},
+        {"--cluster_secret ab|server", "--cluster_secret **|server"},
+        {"--masterauth|ab|--tls-key-file-pass|c", "--masterauth|**|--tls-key-file-pass|*"},
+        {"--user|a|>b|-get|--zone|z", "--user|*|**|****|--zone|z"},
+        {"--rename-command|KEYS|ab|-zone|z", "--rename-command|****|**|-zone|z"},
+        {"--cluster-secret-file|f|--password", "--cluster-secret-file|f|--password"},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        MEM_AUTO char *text = mem_strdup(rows[i][0]);
+        char *argv[16] = {"torcd"};
+        int argc = 1;
+        for (char *rest = text; rest != NULL;)
+            argv[argc++] = strsep(&rest, "|");
+        config_flags_hide(argc, argv);
+        for (int at = 2; at < argc; at++)
+            argv[at][-1] = '|';
+        assert_string_equal(text, rows[i][1]);
+    }
 }
 
 static void test_directives_are_flags(void **state)
@@ -126,6 +162,7 @@ static void test_refusals(void **state)
         {"--requirepass \"a\\x00SSS\"", "bad quoting"},
         {"--requirepass a SSS", "Quote a password"},
         {"--appendonly|maybe", "bad value"},
+        {"--appendonly|no|--maxmemory-policy|allkeys-lru", "--no-persistence"},
         {"--databases|0", "bad value"},
         {"--address|h:70000", "bad value"},
         {"--daemonize|no|redis.conf", "expected a flag"},
@@ -188,7 +225,8 @@ static void test_socket_of_a_redis_conf_with_a_port(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_save_keeps_persistence_on),
+        cmocka_unit_test(test_only_both_directives_ask_for_no_persistence),
+        cmocka_unit_test(test_secrets_are_overwritten),
         cmocka_unit_test(test_directives_are_flags),
         cmocka_unit_test(test_settings_keep_their_meaning),
         cmocka_unit_test(test_refusals),
