@@ -5,7 +5,6 @@ import json
 import os
 import signal
 import subprocess
-import time
 
 from mistakes import checks
 from mistakes.site import SNAPSHOTS_KEPT, describe_file, files_in
@@ -141,12 +140,9 @@ class Save(Step):
         self.server.snapshots = []
 
     def identities(self):
-        """A snapshot may replace another of the same name."""
-        return {(os.path.dirname(path), os.stat(path).st_ino) for path in files_in(snapshot_dir(self.server)) if path.endswith("/torc.identity")}
+        return {os.path.dirname(path) for path in files_in(snapshot_dir(self.server)) if path.endswith("/torc.identity")}
 
     def begin(self):
-        time.sleep(1 - time.time() % 1)  # snapshots are named by the second
-        self.site.script.append("sleep 1")
         self.keys, self.before = self.service.keys(), self.identities()
 
     def ended(self, command):
@@ -155,10 +151,10 @@ class Save(Step):
             self.server.snapshots = []
 
     def done(self, command):
-        made = sorted(path for path, _ in self.identities() - self.before)
+        made = sorted(self.identities() - self.before)
         check(made, "there is no new snapshot: %s", command.said)
         new = Snapshot(made[-1], self.keys, {path: describe_file(path) for path in files_in(made[-1])})
-        self.server.snapshots = [*(old for old in self.server.snapshots if old.path != new.path), new][-SNAPSHOTS_KEPT:]
+        self.server.snapshots = [*self.server.snapshots, new][-SNAPSHOTS_KEPT:]
 
 
 def take_snapshot(site, rng, service):

@@ -4,10 +4,11 @@ import signal
 import time
 
 from cluster import fields
+from disks import PowerDisk
 from mistakes import checks
 from mistakes.backups import Archive, Create
 from mistakes.data import Export, take_snapshot
-from mistakes.site import MEMBER_NAMES, MEMBERS_MAX, MEMBERS_MIN, SNAPSHOTS_KEPT, WAIT_S
+from mistakes.site import MEMBER_NAMES, MEMBERS_MAX, MEMBERS_MIN, QUORUM_DB, SNAPSHOTS_KEPT, WAIT_S
 from mistakes.step import (ANY, BESIDE, EMPTY, KILLED, NODE_DOWN, OLDER_COPY, REPEATED, RIGHTLY, SERVER_CLOCK, SNAPSHOT, WRONG_FOLDER,
                            WRONG_NAME, WRONG_SERVER, Step, strace_at)
 from report import check, eventually, wait_for
@@ -257,6 +258,50 @@ class EmptyDirectory(Step):
         server = self.site.spare().start()
         self.site.shell("rm -rf " + server.folder)
         wait_for("a server without its directory stops saying ok", lambda: self.site.torc("-p", server.port, "status").code != 0, NOTICE_S, 2)
+
+
+class PowerCut(Step):
+    """A single node and a whole cluster, with a strong and a quorum keyspace, lose power right after their last replies."""
+
+    name = "start after a power cut"
+    mistakes = (RIGHTLY, REPEATED)
+
+    def play(self):
+        site = self.site
+        members = site.plan_cluster(["spare-" + name for name in MEMBER_NAMES[:MEMBERS_MIN]])
+        site.spares += members
+        single = site.spare()
+        with PowerDisk() as disk:
+            site.script.append("# %s is an ext4 on a loop device" % disk.path)
+            for server in single, *members:
+                server.folder = "%s/%s" % (disk.path, server.name)
+                server.start()
+            site.settle(members)
+            site.must(members[0], "KEYSPACE", "CREATE", "flags", "MODE", "quorum", "DB", QUORUM_DB)
+            written = {single: set(), members[0]: set()}
+            for cut in range(2 if self.mistake == REPEATED else 1):
+                for server, db in self.rng.sample([(single, 0), (members[0], 0), (members[0], QUORUM_DB)], 3):
+                    keys = ["spare:%d-%d" % (cut, i) for i in range(100)]
+                    eventually(server.pipeline, [("SET", key, key) for key in keys], db, seconds=WAIT_S)
+                    written[server].update((db, key) for key in keys)
+                self.cut(disk, [single, *members])
+                site.settle(members)
+                for server, keys in written.items():
+                    checks.has_keys(server, keys, "acknowledged keys are gone after a power cut")
+            site.end_spares()
+
+    def cut(self, disk, servers):
+        """A paused server can't notice that its disk is gone."""
+        for server in servers:
+            server.send(signal.SIGSTOP)
+        self.site.script.append("xfs_io -x -c shutdown %s  # and mount it again" % disk.path)
+        disk.cut()
+        for server in servers:
+            server.kill()
+        disk.umount()
+        disk.mount()
+        for server in servers:
+            server.start()
 
 
 class Stop(Step):
@@ -604,5 +649,5 @@ class RebuildLog(Step):
         checks.has_keys(self.server, self.kept, "keys that a survivor had are gone")
 
 
-STEPS = [Start, StartMember, AcceptMovedData, StartScratch, Bootstrap, EmptyDirectory, Stop, Join, Leave, Remove, Replace, Rebuild, Drain,
+STEPS = [Start, StartMember, AcceptMovedData, StartScratch, Bootstrap, EmptyDirectory, PowerCut, Stop, Join, Leave, Remove, Replace, Rebuild, Drain,
          RemoveBesideDead, RebuildZone, RebuildLog]

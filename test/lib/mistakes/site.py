@@ -26,7 +26,7 @@ from resp import Closed, Conn, ErrorReply
 
 WAIT_S = 90  # ends what hangs
 PARTITIONS = 8
-SNAPSHOTS_KEPT = 2
+SNAPSHOTS_KEPT = 3  # the default
 QUORUM_DB = 20
 MEMBERS_MIN, MEMBERS_MAX = 3, 5
 # Numbered as people and StatefulSets do, so that some names begin with others.
@@ -299,8 +299,9 @@ class Site:
         self.script, self.started, self.stores, self.spares, self.foreign, self.mounts = ["set -m"], [], [], [], {}, []
         self.numbers, self.ports = itertools.count(1), itertools.count(7500, 10)
         # Nothing listens on the default port, so a command that forgets its server fails.
+        # The flags only let many servers share one machine: no safety may depend on an option.
         self.flags = ["--partitions", PARTITIONS, "--shards", rng.choice((1, 1, 4)), "--maxmemory", "256mb", "--log-segment-bytes", "16mb",
-                      "--election-timeout", "2s", "--snapshot-keep", SNAPSHOTS_KEPT]
+                      "--election-timeout", "2s"]
         self.cluster, self.single = Service(self, "cluster", (0, QUORUM_DB)), Service(self, "single", (0,))
         self.member_names = rng.sample(MEMBER_NAMES, len(MEMBER_NAMES))
         self.probe = None  # the checks restore backups into it
