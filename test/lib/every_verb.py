@@ -11,7 +11,7 @@ VERBS = [
     ["backup create $new --with-users", "backup list $new", "backup verify $new", "backup prune $new --keep 1"], ["backup mark $new name"],
     ["backup create $new --partial"], ["backup verify $backup --restore"], ["backup restore $backup -n 0 --into 5 --dry-run"],
     ["backup restore $backup --replace --dry-run"],
-    ["export $new --all --format jsonl"], ["export $new --format rdb"], ["import $export -n 6"],
+    ["export $new --all --partial --format jsonl"], ["export $new -n 0 --partial --format rdb"], ["import $export -n 6"],
     ["import redis://127.0.0.1:$source/0 -n 7", "import redis://127.0.0.1:$source/0 -n 7 --verify"], ["restore $snapshot $new"],
     ["etcd init"], ["bench a -n 9 --keys 20 --clients 2 --for 100ms"], ["status"], ["status --json"], ["cluster status"], ["top"],
     ["certs create n1 --dir $new"],

@@ -151,9 +151,9 @@ int address_parse_url(const char *text, struct failure *failure, struct address_
     memcpy(host, rest, host_len);
     host[host_len] = '\0';
     int64_t keyspace = 0;
-    if (rest[host_len] == '/' && rest[host_len + 1] != '\0' &&
-        (number_parse_i64(slice_str(rest + host_len + 1), &keyspace) < 0 || keyspace < 0 ||
-         keyspace > 65535))
+    url.has_keyspace = rest[host_len] == '/' && rest[host_len + 1] != '\0';
+    if (url.has_keyspace && (number_parse_i64(slice_str(rest + host_len + 1), &keyspace) < 0 ||
+                             keyspace < 0 || keyspace > 65535))
         return failure_set(failure, ST_INVALID, "\"%s\" is not a database number.",
                            rest + host_len + 1);
     url.keyspace = (int)keyspace;

@@ -44,6 +44,7 @@ struct address_url {
     struct address address;
     char user[256], password[ADDRESS_PASSWORD_BYTES_MAX + 1]; /* decoded; "" when absent */
     int keyspace;
+    bool has_keyspace; /* the address names it; else it is 0 */
     bool tls;
 };
 

@@ -47,6 +47,7 @@ struct entry {
     int64_t ttl_ms;         /* at least 1, or ENTRY_FOREVER */
     int64_t expires_at_ms;  /* since 1970; 0: not said. Goes before ttl_ms */
     struct buffer keyspace; /* a number or a name; "": not said */
+    bool keyspace_siblings; /* that keyspace had SIBLINGS */
     bool has_database;
     uint64_t database; /* the field "db" of another tool */
     struct entry_part part;
@@ -63,7 +64,7 @@ static inline void entry_clear(struct entry *e)
     e->ttl_ms = ENTRY_FOREVER;
     e->expires_at_ms = 0;
     e->labels = 0;
-    e->has_database = false;
+    e->has_database = e->keyspace_siblings = false;
     e->part = (struct entry_part){0};
 }
 
@@ -80,6 +81,7 @@ struct entry_view {
     struct slice key, value;
     int64_t ttl_ms, expires_at_ms; /* both or none, if it is written to a file */
     const char *keyspace;          /* NULL: not said */
+    bool keyspace_siblings;        /* its keyspace has SIBLINGS */
     struct entry_part part;
     bool is_sibling; /* of the entry before it: another value of the same key */
 };

@@ -24,6 +24,7 @@
 #include "transfer/export_libraries.h"
 #include "transfer/follow/held.h"
 #include "transfer/jsonl.h"
+#include "transfer/left_behind.h"
 #include "transfer/rdb_writer.h"
 #include "transfer/scan.h"
 #include "transfer/source.h"
@@ -53,8 +54,7 @@ struct export
     uint64_t key_offset; /* where the current key's records begin */
     bool had_records;    /* before that offset */
     struct scan_counts counts;
-    const char *keyspace;    /* of the keys that come, with --all; else NULL */
-    struct keyspaces others; /* that are left out */
+    const char *keyspace; /* of the keys that come, with --all; else NULL */
     struct progress progress;
     uint64_t estimate;
 };
@@ -85,6 +85,15 @@ static int write_out(struct export *ex, struct failure *failure)
 static uint64_t exported(const struct export *ex)
 {
     return ex->counts.strings + ex->counts.collections;
+}
+
+/* Keys of types that the format can't hold count too, unless the user has accepted their loss. */
+static uint64_t lacking(const struct export *ex)
+{
+    uint64_t keys = ex->failed;
+    for (size_t i = 0; !ex->args->partial && i < ex->counts.left_count; i++)
+        keys += ex->counts.left[i].keys;
+    return keys;
 }
 
 static void append_record(struct export *ex, const struct entry_view *entry)
@@ -254,7 +263,7 @@ static int close_output(struct export *ex, int st, struct failure *failure)
             st = failure_errno(failure, errno, "can't close", ex->path);
         return st;
     }
-    if (st == 0 && ex->failed > 0)
+    if (st == 0 && lacking(ex) > 0)
         st = retarget_incomplete(ex, failure);
     if (st < 0) {
         replace_cancel(&ex->file);
@@ -302,18 +311,20 @@ static int export_all(struct export *ex, struct client *client, struct failure *
 
 static int export_one(struct export *ex, struct client *client, struct failure *failure)
 {
-    char own[CLIENT_KEYSPACE_BYTES_MAX + 1];
     ex->estimate = ex->args->match ? 0 : scan_estimate(client);
-    int st = export_current(ex, client, failure);
-    struct failure why; /* the export is complete without it */
-    client->retries = false;
-    if (st == 0 && keyspaces_list(client, true, &why, &ex->others) < 0)
-        fprintf(stderr, "torc: whether other keyspaces hold keys is not known: %s\n", why.text);
-    keyspaces_current(client, own);
-    for (size_t i = 0; i < ex->others.count; i++) {
-        if (strcmp(ex->others.rows[i].name, own) == 0)
-            ex->others.rows[i].keys = 0;
-    }
+    return export_current(ex, client, failure);
+}
+
+/* At the prompt, SELECT names a keyspace too. */
+static int check_choice(const struct args *args, struct client *client, struct failure *failure)
+{
+    struct keyspaces in_use = {0};
+    if (args->all || args->keyspace_given || client->keyspace != 0 ||
+        client->keyspace_name[0] != '\0')
+        return 0;
+    int listed = keyspaces_list(client, true, failure, &in_use);
+    int st = left_behind_refuse(listed, &in_use, "start torc with -n 0", failure);
+    keyspaces_free(&in_use);
     return st;
 }
 
@@ -323,6 +334,8 @@ static int run(struct export *ex, struct client *client, struct failure *failure
     int st = client_call_words(client, failure, &hello, 1, (const char *[]){"HELLO"});
     /* A standalone server has no failover, and may return without its keys. */
     client->retries = client_hello_clustered(&hello);
+    if (st == 0 && !client_error_is(&hello, "NOAUTH")) /* the scan says how to log in */
+        st = check_choice(ex->args, client, failure);
     if (st == 0)
         st = open_output(ex, failure);
     if (st < 0)
@@ -339,33 +352,27 @@ static int run(struct export *ex, struct client *client, struct failure *failure
     return close_output(ex, st, failure);
 }
 
-/* Keys of other keyspaces, and those of types that the format lacks. */
+/* Keys of the types that the format lacks. */
 static void append_left(const struct export *ex, struct buffer *text)
 {
-    bool any = false;
-    for (size_t i = 0; i < ex->others.count; i++) {
-        if (ex->others.rows[i].keys == 0)
-            continue;
-        buffer_printf(text, any ? ", %s (" : "left out: keyspace %s (", ex->others.rows[i].name);
-        progress_append_number(text, ex->others.rows[i].keys);
-        buffer_append_str(text, ex->others.rows[i].keys == 1 ? " key)" : " keys)");
-        any = true;
-    }
-    buffer_append_str(text, any ? "; --all takes every keyspace\n" : "");
     for (size_t i = 0; i < ex->counts.left_count; i++)
         buffer_printf(text, "left: %s %" PRIu64 "\n", ex->counts.left[i].type,
                       ex->counts.left[i].keys);
-    if (ex->counts.left_count > 0 && args_format_is_table(ex->format))
-        buffer_append_str(text, "CSV holds only strings; JSON Lines holds all types\n");
+    if (ex->counts.left_count > 0 && !ex->args->partial)
+        buffer_printf(text, "%s. --partial leaves these keys out.\n",
+                      args_format_is_table(ex->format)
+                          ? "CSV holds only strings; JSON Lines holds collections too"
+                          : "only a backup holds such keys");
 }
 
 static void print_summary(const struct export *ex)
 {
     BUFFER_AUTO struct buffer text = {0};
     double seconds = progress_seconds(&ex->progress);
-    if (ex->failed > 0) {
+    append_left(ex, &text);
+    if (lacking(ex) > 0) {
         buffer_printf(&text, "torc: the export lacks %" PRIu64 " %s, named above.\n",
-                      COUNTED(ex->failed, "key", "keys"));
+                      COUNTED(lacking(ex), "key", "keys"));
         if (ex->file.target[0] != '\0')
             buffer_printf(&text, "torc: %s was not written. The other keys are in %s.\n", ex->path,
                           ex->file.target);
@@ -377,7 +384,6 @@ static void print_summary(const struct export *ex)
         progress_append_number(&text, exported(ex));
         buffer_printf(&text, " record%s in %.1f s\n", exported(ex) == 1 ? "" : "s", seconds);
     }
-    append_left(ex, &text);
     if (ex->has_held_ttls)
         buffer_append_str(&text,
                           "torc: keys expire after the year 3084, as during import --follow. End "
@@ -469,11 +475,9 @@ int export_run(const struct args *args, struct client *client)
     rdb_writer_done(&ex.rdb);
     buffer_free(&ex.out);
     if (st < 0) {
-        keyspaces_free(&ex.others);
         failure_print(&failure);
         return st == ST_AGAIN ? CLI_INTERRUPTED : CLI_ERROR;
     }
     print_summary(&ex);
-    keyspaces_free(&ex.others);
-    return ex.failed > 0 ? CLI_ERROR : CLI_OK;
+    return lacking(&ex) > 0 ? CLI_ERROR : CLI_OK;
 }

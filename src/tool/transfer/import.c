@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/glob.h"
 #include "base/plural.h"
 #include "base/utf8.h"
@@ -53,14 +54,13 @@ struct import {
 
     struct seen seen;
     uint64_t seen_until; /* the place of the last key in it: after a reconnect keys come again */
-    uint64_t overwritten;
     bool warned_of_expiry;
     unsigned warned_of_labels;
-    bool warned_of_siblings; /* in the current keyspace */
 
     struct resume_state state; /* place: everything before it is answered */
     uint64_t resumed;          /* records stored by earlier runs */
     uint64_t expired;          /* before this import, so not stored */
+    uint64_t unsupported;      /* keys of a snapshot that --partial has left out */
     uint64_t shown_errors;
     struct retry retry;
     bool keeps_state;
@@ -149,10 +149,24 @@ static int reject(struct import *im, const struct sink_mark *mark, const char *r
     return 0;
 }
 
-/* Entries of an export of all keyspaces say which they are from. */
-static int follow_keyspace(struct import *im, struct slice name, struct failure *failure)
+/* The server refuses if the keyspace exists, or if it is no cluster. check_overwrites() then
+ * notices the values that are lost. */
+static int create_with_siblings(struct client *client, const char *name, struct failure *failure,
+                                bool *ret_created)
 {
-    bool created = false;
+    REPLY_AUTO struct resp_reply reply = {0};
+    const char *words[] = {"KEYSPACE", "CREATE", name, "MODE", "quorum", "SIBLINGS"};
+    int st = retry_call_words(client, failure, &reply, ARRAY_SIZE(words), words);
+    if (st == 0)
+        *ret_created = reply.type != RESP_REPLY_ERROR;
+    return st;
+}
+
+/* Entries of an export of all keyspaces say which they are from. */
+static int follow_keyspace(struct import *im, struct slice name, bool has_siblings,
+                           struct failure *failure)
+{
+    bool created = false, created_with_siblings = false;
     if (!im->args->all || name.len == 0 || slice_equal(name, slice_str(im->keyspace)))
         return 0;
     if (name.len > CLIENT_KEYSPACE_BYTES_MAX)
@@ -161,15 +175,16 @@ static int follow_keyspace(struct import *im, struct slice name, struct failure 
     char text[CLIENT_KEYSPACE_BYTES_MAX + 1] = "";
     memcpy(text, name.data, name.len);
     int st = sink_finish(im->sink, failure);
+    if (st == 0 && has_siblings && !im->args->dry_run)
+        st = create_with_siblings(im->client, text, failure, &created_with_siblings);
     if (st == 0)
         st = im->args->dry_run ? dry_run_use(&im->dry_run, text, failure)
                                : keyspaces_use(im->client, text, true, failure, &created);
     if (st < 0)
         return st;
-    if (created)
+    if (created || created_with_siblings)
         keyspaces_tell_created(im->client);
     memcpy(im->keyspace, text, sizeof(text));
-    im->warned_of_siblings = false;
     return 0;
 }
 
@@ -203,22 +218,6 @@ static int close_key(struct import *im, struct failure *failure)
     return store(im, &entry, failure);
 }
 
-/* An export repeats a key for each of its siblings, and does not say what kind its keyspace was. */
-static void warn_of_siblings(struct import *im)
-{
-    BUFFER_AUTO struct buffer text = {0};
-    bool named = im->keyspace[strspn(im->keyspace, "0123456789")] != '\0';
-    if (!im->args->all || im->snapshot != NULL || !named || im->warned_of_siblings)
-        return;
-    im->warned_of_siblings = true;
-    buffer_printf(&text,
-                  "keyspace %s: the file repeats keys, as an export of a keyspace with SIBLINGS "
-                  "does. To keep all their values, create the target before the import: KEYSPACE "
-                  "CREATE %s MODE quorum SIBLINGS",
-                  im->keyspace, im->keyspace);
-    tell(im, &text);
-}
-
 /* Names the current key if an earlier record had it. A snapshot has each key of a database once,
  * so its keys meet only where --keyspace puts all databases into one. */
 static void check_overwrites(struct import *im)
@@ -230,9 +229,7 @@ static void check_overwrites(struct import *im)
     im->seen_until = place;
     uint64_t earlier = seen_add(&im->seen, slice_str(im->keyspace), buffer_slice(&im->key),
                                 im->snapshot != NULL ? place : im->mark.line);
-    if (earlier != 0)
-        warn_of_siblings(im);
-    if (earlier == 0 || im->overwritten++ >= SHOWN_ERRORS_MAX)
+    if (earlier == 0 || im->state.overwritten++ >= SHOWN_ERRORS_MAX)
         return;
     BUFFER_AUTO struct buffer text = {0};
     struct sink_mark named;
@@ -244,7 +241,7 @@ static void check_overwrites(struct import *im)
                       "line %" PRIu64 ": overwrites line %" PRIu64 ", which has the same key %s",
                       im->mark.line, earlier, named.key);
     tell(im, &text);
-    if (im->overwritten == SHOWN_ERRORS_MAX)
+    if (im->state.overwritten == SHOWN_ERRORS_MAX)
         fputs("... further duplicate keys are only counted.\n", stderr);
 }
 
@@ -265,6 +262,10 @@ static int take_entry(struct import *im, const struct entry_view *entry, struct 
         return st;
     if (entry->part.number > 1)
         return reject(im, mark, "an earlier part of this key is missing or damaged", failure);
+    if (entry->part.kind == PART_REFUSED && im->args->partial) {
+        im->unsupported++;
+        return 0;
+    }
     im->mark = *mark;
     im->ttl_ms = entry->ttl_ms;
     im->expires_at_ms = entry->expires_at_ms;
@@ -274,8 +275,9 @@ static int take_entry(struct import *im, const struct entry_view *entry, struct 
     buffer_reserve(&im->key, 1); /* the empty key is not NULL */
     buffer_append_str(&im->key, prefix);
     buffer_append_slice(&im->key, entry->key);
-    st = im->has_expired ? 0 : follow_keyspace(im, keyspace, failure);
-    if (st == 0 && !im->has_expired && entry->part.kind != PART_REFUSED)
+    st = im->has_expired ? 0 : follow_keyspace(im, keyspace, entry->keyspace_siblings, failure);
+    bool would_be_sibling = im->dry_run.is_new && entry->keyspace_siblings;
+    if (st == 0 && !im->has_expired && entry->part.kind != PART_REFUSED && !would_be_sibling)
         check_overwrites(im);
     return st < 0 ? st : store(im, entry, failure);
 }
@@ -359,6 +361,7 @@ static int take_record(struct import *im, const struct entry *entry, const struc
                                     .value = buffer_slice(&entry->value),
                                     .ttl_ms = entry->ttl_ms,
                                     .expires_at_ms = entry->expires_at_ms,
+                                    .keyspace_siblings = entry->keyspace_siblings,
                                     .part = entry->part};
     warn_of_expiry(im, mark, buffer_slice(&entry->unused_expiry));
     warn_of_labels(im, mark, entry->labels);
@@ -553,6 +556,9 @@ static void append_left_out(const struct import *im, struct buffer *text)
         progress_append_number(text, im->seen.keys);
         buffer_append_str(text, " keys\n");
     }
+    if (im->unsupported > 0)
+        buffer_printf(text, "left out, because Torc can't store them: %" PRIu64 " %s\n",
+                      COUNTED(im->unsupported, "key", "keys"));
     buffer_append_slice(text, buffer_slice(&im->libraries.summary));
     if (im->snapshot != NULL && im->snapshot->module_records > 0)
         buffer_printf(text, "left out, because Torc has no modules: %" PRIu64 " %s of theirs\n",
@@ -574,7 +580,7 @@ static void print_summary(struct import *im, int status)
         printf("{\"complete\":%s,\"stored\":%" PRIu64 ",\"failed\":%" PRIu64
                ",\"seconds\":%.3f,\"expired\":%" PRIu64 ",\"overwritten\":%" PRIu64 "}\n",
                status == 0 ? "true" : "false", stored, im->state.failed, seconds, im->expired,
-               im->overwritten);
+               im->state.overwritten);
         return;
     }
     buffer_append_str(&text, im->args->dry_run ? "would store " : "stored ");
@@ -588,9 +594,9 @@ static void print_summary(struct import *im, int status)
     buffer_append_str(&text, ", ");
     progress_append_number(&text, im->state.failed);
     buffer_printf(&text, " failed, in %.1f s\n", seconds);
-    if (im->overwritten > 0) {
+    if (im->state.overwritten > 0) {
         buffer_append_str(&text, "overwritten by a later record with the same key: ");
-        progress_append_number(&text, im->overwritten);
+        progress_append_number(&text, im->state.overwritten);
         buffer_append_u8(&text, '\n');
     }
     if (im->expired > 0) {
@@ -625,9 +631,16 @@ static int finish(struct import *im, int status, const struct failure *failure)
             fputs("torc: the same command with --resume goes on from there.\n", stderr);
     }
     print_summary(im, status);
-    return status == ST_AGAIN                                           ? CLI_INTERRUPTED
-           : status < 0 || im->state.failed > 0 || im->libraries.failed ? CLI_ERROR
-                                                                        : CLI_OK;
+    if (status < 0)
+        return status == ST_AGAIN ? CLI_INTERRUPTED : CLI_ERROR;
+    if (im->args->partial || (im->state.overwritten == 0 && !im->libraries.forbidden))
+        return im->state.failed > 0 || im->libraries.failed ? CLI_ERROR : CLI_OK;
+    fflush(stdout);
+    fprintf(stderr, "torc: the import is incomplete. --partial accepts that.%s\n",
+            im->state.overwritten > 0 && im->snapshot == NULL
+                ? " Only a keyspace with SIBLINGS keeps several values of a key."
+                : "");
+    return CLI_ERROR;
 }
 
 int import_run(const struct args *args, struct client *client)

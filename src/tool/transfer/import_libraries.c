@@ -53,9 +53,11 @@ static int restore(struct import_libraries *l, struct client *target, struct fai
     if (st < 0)
         return st;
     if (says(&reply, "ERR unknown") || says(&reply, "does not know feature")) {
+        l->forbidden = true;
         buffer_append_str(&l->summary, "left out, because Torc has no FUNCTION");
     } else if (reply.type == RESP_REPLY_ERROR) {
-        l->failed = !client_error_is(&reply, "NOPERM"); /* an import needs only rights on keys */
+        l->forbidden = client_error_is(&reply, "NOPERM");
+        l->failed = !l->forbidden;
         buffer_append_str(&l->summary, "left out, because FUNCTION RESTORE failed (");
         quote_append_lines(&l->summary, resp_reply_text(&reply));
         buffer_append_u8(&l->summary, ')');

@@ -10,7 +10,8 @@ struct import_libraries {
     struct buffer records; /* types/dump_libraries.h */
     uint64_t count;
     struct buffer summary; /* a line that says what became of them; empty if there are none */
-    bool failed;           /* the target has refused them */
+    bool failed;           /* the target has refused their code */
+    bool forbidden;        /* it takes no libraries, or none of this user */
 };
 
 void import_libraries_add(struct import_libraries *l, struct slice code);

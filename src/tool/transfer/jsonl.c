@@ -66,6 +66,7 @@ void jsonl_append(struct buffer *out, const struct entry_view *entry)
     if (entry->keyspace) {
         buffer_append_str(out, ",\"keyspace\":");
         json_text_append(out, slice_str(entry->keyspace));
+        buffer_append_str(out, entry->keyspace_siblings ? ",\"keyspace_siblings\":true" : "");
     }
     buffer_append_str(out, "}\n");
 }
@@ -113,6 +114,8 @@ static int on_field(void *ctx, struct slice name, struct slice value, struct fai
     json_append_string(&line->name, name);
     note_part_field(line, buffer_slice(&line->name), value);
     label_take(buffer_slice(&line->name), unquoted(value), line->fields, line->entry);
+    if (slice_is_word(buffer_slice(&line->name), "keyspace_siblings"))
+        line->entry->keyspace_siblings = slice_equal(value, slice_str("true"));
     int i = line->count++;
     role_map_add(&line->map, line->fields, i, buffer_slice(&line->name), true);
     for (int role = ROLE_KEY; role < ROLE_COUNT; role++) {

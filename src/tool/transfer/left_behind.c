@@ -6,6 +6,29 @@
 
 #define SHOWN_USERS_MAX 10
 
+int left_behind_refuse(int listed, const struct keyspaces *in_use, const char *way,
+                       struct failure *failure)
+{
+    BUFFER_AUTO struct buffer others = {0};
+    if (listed == ST_AGAIN)
+        return listed;
+    if (listed < 0)
+        return failure_set(failure, listed,
+                           "whether other keyspaces hold keys is not known: %.400s%s To take only "
+                           "database 0, %s.",
+                           failure->text, failure_full_stop(failure), way);
+    for (size_t i = 0; i < in_use->count; i++)
+        if (strcmp(in_use->rows[i].name, "0") != 0)
+            buffer_printf(&others, "%s%s", others.len > 0 ? ", " : "", in_use->rows[i].name);
+    if (others.len == 0)
+        return 0;
+    buffer_append_u8(&others, '\0');
+    return failure_set(failure, ST_INVALID,
+                       "other keyspaces hold keys too: %.400s. Say --all to take every one. To "
+                       "take only database 0, %s.",
+                       (const char *)others.data, way);
+}
+
 /* After a failure the reply is nil. */
 static struct resp_reply ask(struct client *server, size_t argc, const char *const *words)
 {

@@ -246,6 +246,8 @@ static int copy(struct migration *m, const struct address_url *url, struct clien
                               : client_connect(target, failure);
     if (st == 0)
         st = redis_source_open(url, m->args, m->args->timeout_ms, failure, &m->source);
+    if (st == 0)
+        st = redis_source_check_choice(m->source, m->args, failure);
     if (st < 0)
         return st;
     st = m->args->all ? copy_all(m, target, failure) : copy_database(m, m->database, failure);
@@ -306,11 +308,17 @@ int migrate_redis_run(const struct args *args, struct client *target)
         print_summary(&m, st == 0);
     if (st == 0 && args->match == NULL)
         left_behind_tell(&m.source->client, target);
+    bool failed = m.failed > 0 || m.libraries.failed;
+    if (st == 0 && !args->partial &&
+        (m.skipped > 0 || m.source->slots_missing > 0 || m.libraries.forbidden)) {
+        fflush(stdout);
+        fputs("torc: the copy is incomplete. --partial accepts that.\n", stderr);
+        failed = true;
+    }
     redis_source_close(m.source);
     bulk_free(m.bulk);
     sink_free(m.sink);
     buffer_free(&m.key);
-    bool failed = m.failed > 0 || m.libraries.failed;
     import_libraries_clear(&m.libraries);
     return st == ST_AGAIN ? CLI_INTERRUPTED : st < 0 || failed ? CLI_ERROR : CLI_OK;
 }

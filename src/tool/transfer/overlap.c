@@ -112,12 +112,10 @@ static int probe(const struct args *args, struct client *source, struct client *
         *ret_verdict = got.data != NULL ? SAME : DIFFERENT;
         return st;
     }
-    if (!client_error_is(last, "NOPERM") && !client_error_is(last, "MOVED"))
-        return failure_set(failure, ST_DENIED, "can't check that source and target differ: %s",
-                           (const char *)last->data);
-    fprintf(stderr, "torc: WARNING: whether source and target differ is not checked. Allow both "
-                    "users INFO, CLUSTER STATUS and KEYSPACE LIST.\n");
-    return 0;
+    return failure_set(failure, ST_DENIED,
+                       "can't check that source and target differ: %.300s. Allow both users INFO, "
+                       "CLUSTER STATUS and KEYSPACE LIST.",
+                       (const char *)last->data);
 }
 
 /* Whether --key-prefix gives the copies names that --match does not select. */

@@ -3,6 +3,7 @@
  * Addresses prove nothing, so both connections are asked for the id of their process or cluster,
  * and for their keyspace. If a user may not see those, a probe decides: a key with a random name is
  * written to the target, looked up in the source, and deleted. It has a TTL in case torc is killed.
+ * If the probe is refused too, so is the import.
  *
  * Not noticed: a source that is an asynchronous replica of the target. */
 #pragma once

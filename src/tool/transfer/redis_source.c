@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "client/fields.h"
 #include "client/retry.h"
+#include "transfer/left_behind.h"
 #include "types/rdb_bytes.h"
 
 static const char *advice(const struct resp_reply *error)
@@ -395,6 +396,20 @@ int redis_source_list(struct redis_source *s, bool count, struct failure *failur
         keyspaces_free(&list);
     }
     return st;
+}
+
+bool redis_source_is_chosen(const struct redis_source *s, const struct args *args)
+{
+    return args->all || args->keyspace_given || s->url.has_keyspace;
+}
+
+int redis_source_check_choice(struct redis_source *s, const struct args *args,
+                              struct failure *failure)
+{
+    if (redis_source_is_chosen(s, args))
+        return 0;
+    int listed = redis_source_list(s, true, failure);
+    return left_behind_refuse(listed, &s->databases, "end the address with /0", failure);
 }
 
 uint64_t redis_source_count_evictions(struct redis_source *s)

@@ -59,4 +59,9 @@ uint64_t redis_source_layout(const struct resp_reply *slots);
 /* Lists the databases of all nodes, like keyspaces_list(). Returns ST_UNSUPPORTED if a Redis
  * refuses the commands needed for that. A database whose keys the source has not counted has 0. */
 int redis_source_list(struct redis_source *source, bool count, struct failure *failure);
+/* Whether the user has chosen which databases are taken. */
+bool redis_source_is_chosen(const struct redis_source *source, const struct args *args);
+/* If not, fails unless only database 0 is known to hold keys. ST_INVALID: another one does. */
+int redis_source_check_choice(struct redis_source *source, const struct args *args,
+                              struct failure *failure);
 struct scan_from redis_source_scan(struct redis_source *source);

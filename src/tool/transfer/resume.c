@@ -33,14 +33,15 @@ int resume_load(const char *file, struct failure *failure, struct resume_state *
         return failure_set(failure, ST_NOTFOUND, "there is no %s to go on from.", path);
     json_error_t error;
     json_t *root = json_load_file(path, 0, &error);
-    json_int_t version = 0, bytes, changed, offset, line, stored, failed, keyspace;
+    json_int_t version = 0, bytes, changed, offset, line, stored, failed, keyspace, overwritten = 0;
     const char *server, *options = "?";
     int in_array = 0; /* older builds did not write it */
     if (root == NULL ||
-        json_unpack(root, "{s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:s,s:I,s?s,s?b}", "version", &version,
+        json_unpack(root, "{s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:s,s:I,s?s,s?b,s?I}", "version", &version,
                     "file_bytes", &bytes, "file_changed_ms", &changed, "offset", &offset, "line",
                     &line, "stored", &stored, "failed", &failed, "server", &server, "keyspace",
-                    &keyspace, "options", &options, "in_array", &in_array) < 0 ||
+                    &keyspace, "options", &options, "in_array", &in_array, "overwritten",
+                    &overwritten) < 0 ||
         version != VERSION || offset < 0 || line < 1 || offset > bytes * TEXT_PER_BYTE_MAX) {
         json_decref(root);
         return failure_set(failure, ST_CORRUPT,
@@ -52,6 +53,7 @@ int resume_load(const char *file, struct failure *failure, struct resume_state *
         .place = {.offset = (uint64_t)offset, .line = (uint64_t)line, .in_array = in_array},
         .stored = (uint64_t)stored,
         .failed = (uint64_t)failed,
+        .overwritten = (uint64_t)overwritten,
         .keyspace = (int)keyspace,
     };
     snprintf(state.server, sizeof(state.server), "%s", server);
@@ -68,12 +70,13 @@ int resume_save(const char *file, const struct resume_state *state, struct failu
     if (st < 0)
         return st;
     json_t *root =
-        json_pack("{s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:s,s:i,s:s,s:b}", "version", (json_int_t)VERSION,
-                  "file_bytes", (json_int_t)state->file_bytes, "file_changed_ms",
-                  (json_int_t)state->file_changed_ms, "offset", (json_int_t)state->place.offset,
-                  "line", (json_int_t)state->place.line, "stored", (json_int_t)state->stored,
-                  "failed", (json_int_t)state->failed, "server", state->server, "keyspace",
-                  state->keyspace, "options", state->options, "in_array", state->place.in_array);
+        json_pack("{s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:s,s:i,s:s,s:b,s:I}", "version",
+                  (json_int_t)VERSION, "file_bytes", (json_int_t)state->file_bytes,
+                  "file_changed_ms", (json_int_t)state->file_changed_ms, "offset",
+                  (json_int_t)state->place.offset, "line", (json_int_t)state->place.line, "stored",
+                  (json_int_t)state->stored, "failed", (json_int_t)state->failed, "server",
+                  state->server, "keyspace", state->keyspace, "options", state->options, "in_array",
+                  state->place.in_array, "overwritten", (json_int_t)state->overwritten);
     MEM_AUTO char *text = json_dumps(root, JSON_COMPACT);
     int err = text != NULL ? replace_file(path, 0666, slice_str(text)) : EIO;
     json_decref(root);

@@ -1,7 +1,8 @@
 /* How far an import has come: FILE.torc-import beside FILE, JSON, replaced atomically.
  *
  *   {"version":1,"file_bytes":N,"file_changed_ms":N,"offset":N,"line":N,"stored":N,"failed":N,
- *    "server":"host:port","keyspace":N,"options":"--key-prefix a: ...","in_array":false}
+ *    "server":"host:port","keyspace":N,"options":"--key-prefix a: ...","in_array":false,
+ *    "overwritten":N}
  *
  * All records before `offset` have been answered; later ones may have been stored too, and are
  * stored again: writing a record twice is the same as once. All parts of a collection are one
@@ -20,7 +21,7 @@ struct resume_state {
     uint64_t file_bytes;
     int64_t file_changed_ms;
     struct input_place place;
-    uint64_t stored, failed;
+    uint64_t stored, failed, overwritten;
     char server[300];
     char
         options[RESUME_OPTIONS_BYTES]; /* that change what is stored; "?": an older build's state */

@@ -235,12 +235,14 @@ static struct entry_view entry_of(struct slice key, int64_t expiry)
     return item;
 }
 
+/* `sibling` numbers a key's values from 1, or is 0 in a keyspace without SIBLINGS. */
 static int deliver(struct scan *s, struct slice key, struct slice value, int64_t expiry,
-                   bool is_sibling)
+                   size_t sibling)
 {
     struct entry_view item = entry_of(key, expiry);
     item.value = value;
-    item.is_sibling = is_sibling;
+    item.keyspace_siblings = sibling > 0;
+    item.is_sibling = sibling > 1;
     s->counts->strings++;
     return s->visit(s->ctx, &item, s->failure);
 }
@@ -256,7 +258,7 @@ static int deliver_siblings(struct scan *s, struct slice key, const struct resp_
     s->counts->vanished += values->count == 0;
     for (size_t i = 0; st == 0 && i < values->count; i++) {
         int64_t expiry = expiries->items[i].integer;
-        st = deliver(s, key, resp_reply_text(&values->items[i]), expiry, i > 0);
+        st = deliver(s, key, resp_reply_text(&values->items[i]), expiry, i + 1);
     }
     return st;
 }
@@ -296,7 +298,7 @@ static int fetch_values(struct scan *s, const struct resp_reply *keys, struct ke
             st = deliver_siblings(s, resp_reply_text(&keys->items[i]), &reply);
         else if (reply.type == RESP_REPLY_STRING)
             st = deliver(s, resp_reply_text(&keys->items[i]), resp_reply_text(&reply),
-                         info[i].expiry, false);
+                         info[i].expiry, 0);
         else if (client_error_is(&reply, "WRONGTYPE") && s->collections.rereads < SCAN_REREADS_MAX)
             info[i].reread_rows = SCAN_FIRST_ROWS;
         else if (reply.type == RESP_REPLY_NIL || client_error_is(&reply, "WRONGTYPE"))
@@ -452,7 +454,7 @@ static int take_portion(struct scan *s, struct slice cursor, struct resp_reply *
             continue;
         const struct resp_reply *row = portion->items[i].items;
         s->counts->keys++;
-        st = deliver(s, resp_reply_text(&row[0]), resp_reply_text(&row[1]), row[2].integer, false);
+        st = deliver(s, resp_reply_text(&row[0]), resp_reply_text(&row[1]), row[2].integer, 0);
     }
     return st;
 }

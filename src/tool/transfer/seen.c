@@ -42,8 +42,11 @@ uint64_t seen_add(struct seen *seen, struct slice keyspace, struct slice key, ui
     struct seen_slot *slot = find(seen, hash);
     uint64_t earlier = slot->line;
     if (earlier == 0 && seen->keys == seen->keys_max) {
-        seen->not_added++;
-        return 0;
+        earlier = hash == seen->last_hash ? seen->last_line : 0; /* siblings are neighbours */
+        seen->not_added += earlier == 0;
+        seen->last_hash = hash;
+        seen->last_line = line;
+        return earlier;
     }
     seen->keys += earlier == 0;
     *slot = (struct seen_slot){hash, line < UINT32_MAX ? (uint32_t)line : UINT32_MAX};

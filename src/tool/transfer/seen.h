@@ -2,7 +2,7 @@
  *
  * Only a 64-bit hash of each key is kept, so memory does not depend on key length: 12 bytes a slot,
  * 96 MiB at most. The chance of any collision in a full table is below one in a million. Once the
- * table is full, keys are still looked up, but not added. */
+ * table is full, keys are still looked up, but only the latest new one is remembered. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,8 +16,9 @@
 struct seen {
     size_t keys_max;
     size_t keys;
-    uint64_t not_added; /* new keys that came when the table was full */
-    size_t capacity;    /* 0, or a power of two */
+    uint64_t not_added;            /* new keys that came when the table was full */
+    uint64_t last_hash, last_line; /* of the latest of those */
+    size_t capacity;               /* 0, or a power of two */
     struct seen_slot *slots;
 };
 

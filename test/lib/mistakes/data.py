@@ -53,7 +53,7 @@ class ImportServer(Step):
         self.source = self.service if self.mistake == WRONG_SERVER else self.rng.choice(self.site.services())
         self.db = 0 if self.mistake == WRONG_SERVER else COPY_DB
         port = self.rng.choice(self.source.servers).port if self.mistake == WRONG_SERVER else self.source.server.port
-        self.words = ["-p", self.server.port, "import", "redis://localhost:%d/0" % port, "-n", self.db]
+        self.words = ["-p", self.server.port, "import", "redis://localhost:%d" % port, "-n", self.db]
 
     def wanted_keys(self):
         return of_database_0(self.source.keys())
@@ -82,7 +82,7 @@ class Export(Step):
             self.site.add_foreign(self.path + suffix)
         self.before = describe_file(self.path)
         wrong = self.rng.choice((self.server.folder, self.server.folder + "/log", "no-such-folder/keys.jsonl"))
-        self.words = ["-p", self.server.port, "export", wrong if self.mistake == WRONG_FOLDER else self.path, "--format", "jsonl"]
+        self.words = ["-p", self.server.port, "export", "-n", 0, *([wrong, "--format", "jsonl"] if self.mistake == WRONG_FOLDER else [self.path])]
 
     def ended(self, command):
         """A failed export leaves the old file, or a whole new one."""

@@ -59,6 +59,11 @@ int mirror_admit(struct mirror *m, int database, struct failure *failure)
         return 0;
     if (mirror_follows(m, database))
         st = check_keyspace(m, database, failure);
+    else if (!m->is_chosen)
+        st = failure_set(failure, ST_INVALID,
+                         "database %d is in use too. Say --all to take every one. To take only "
+                         "database 0, end the address with /0.",
+                         database);
     else
         fprintf(stderr, "torc: database %d is in use, and is not copied; --all takes every one.\n",
                 database);

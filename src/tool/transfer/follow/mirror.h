@@ -10,9 +10,10 @@
 
 #define MIRROR_DATABASES 32768 /* Torc's numbers */
 
-struct mirror { /* all zero at first, but for the first three */
+struct mirror { /* all zero at first, but for the first four */
     const struct args *args;
     int only_database; /* that is followed without --all */
+    bool is_chosen;    /* by the user; else the use of another database ends the move */
     struct applier applier;
 
     struct held held;
@@ -51,7 +52,8 @@ void mirror_done(struct mirror *m);
 
 bool mirror_follows(const struct mirror *m, int database);
 int mirror_target(const struct mirror *m, int database); /* its name for the applier */
-/* Call it before each write to a database. One that is not followed is named, once. */
+/* Call it before each write to a database. One that is not followed is named once, or is a
+ * failure: see `is_chosen`. */
 int mirror_admit(struct mirror *m, int database, struct failure *failure);
 bool mirror_has_admitted(const struct mirror *m, int database); /* and follows it */
 /* Adds a write as it is. `builds` is as in evictions.h. */

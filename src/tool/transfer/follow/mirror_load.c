@@ -34,7 +34,9 @@ static int check_entry(void *ctx, const struct entry_view *entry, struct failure
 {
     struct mirror *m = ((struct load *)ctx)->mirror;
     int st = mirror_select(m, slice_str(entry->keyspace), failure);
-    if (st == 0 && entry->part.kind == PART_REFUSED && mirror_follows(m, m->database))
+    if (st == 0 && !mirror_follows(m, m->database))
+        return mirror_admit(m, m->database, failure);
+    if (st == 0 && entry->part.kind == PART_REFUSED)
         return refuse_key(entry->key, entry->value, failure);
     return st;
 }

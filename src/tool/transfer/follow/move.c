@@ -168,9 +168,10 @@ static const char *misuse(const struct args *args)
 {
     if (strstr(args->operands[0], "://") == NULL)
         return "--follow, --verify and --release-ttls need redis://host:port, and not a file";
-    if (args->resume || args->dry_run || args->key_prefix || args_describe_text(args))
+    if (args->resume || args->dry_run || args->partial || args->key_prefix ||
+        args_describe_text(args))
         return "--follow, --verify and --release-ttls take keys as they are: leave out --resume, "
-               "--dry-run, --key-prefix and the options for files";
+               "--dry-run, --partial, --key-prefix and the options for files";
     if (args->match && (args->follow || args->release_ttls))
         return "a move takes whole databases, since a write may read any key: leave out --match";
     if (args->release_ttls && (args->follow || args->verify))
@@ -213,6 +214,10 @@ static int run(struct move *m, struct client *target, struct failure *failure, b
         st = redis_source_open(&m->url, args, args->timeout_ms, failure, &m->source);
     if (st < 0)
         return st;
+    st = redis_source_check_choice(m->source, args, failure);
+    if (args->follow ? st == ST_INVALID : st < 0) /* the mirror finds those that are hidden */
+        return st;
+    m->mirror.is_chosen = redis_source_is_chosen(m->source, args);
     if (!args->follow) /* the comparison counts from here */
         redis_source_count_evictions(m->source);
     m->mirror.only_database = m->url.keyspace;

@@ -26,6 +26,7 @@ static void test_keys_survive_growth_and_the_table_is_bounded(void **state)
     assert_int_equal(add(&seen, "0", 7, UINT64_C(1) << 32), 99999);
     assert_int_equal(add(&seen, "0", 7, 1), UINT32_MAX);
     assert_int_equal(add(&seen, "1", 7, 1), 0);
+    assert_int_equal(add(&seen, "1", 7, 2), 1); /* as the siblings of an export */
     seen_done(&seen);
 }
 
