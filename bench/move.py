@@ -82,16 +82,16 @@ def move(plan: Plan, redis: Server, torc: Server) -> Result:
         writers.close()
         importer_s, late_bytes = importer.cpu_s() - cpu_s[1], importer.peak_bytes()
         importer.processes[0].send_signal(signal.SIGINT)
-        ready = importer.time_of("ready")
+        releasing = importer.time_of("releasing")
         torc_s = torc.cpu_s() - cpu_s[0]
-        done = importer.time_of("done")
+        ready = importer.time_of("ready")
         lags = [line["lag_ms"] for line in importer.reports("following", "stalled", "equal")[len(before) - 1:]]
-        writes = importer.reports("done")[0]["writes"] - before[-1]["writes"]
+        writes = importer.reports("ready")[0]["writes"] - before[-1]["writes"]
     verdict = json.loads(output(*command, "--verify"))  # which fails if they differ
     return {"catch_up_s": steady - began, "sets_per_s": sets_per_s, "writes_per_s": writes / (stopped - steady),
             "lag_ms": statistics.median(lags), "lag_ms_max": max(lags), "torc_us": torc_s / writes * 1e6,
             "importer_us": importer_s / writes * 1e6, "early_bytes": early_bytes, "late_bytes": late_bytes,
-            "pause_s": ready - stopped, "release_s": done - ready, "verify_s": time.monotonic() - done, "equal_keys": verdict["compared"]}
+            "pause_s": releasing - stopped, "release_s": ready - releasing, "verify_s": time.monotonic() - ready, "equal_keys": verdict["compared"]}
 
 
 def measure(plan: Plan) -> Result:

@@ -397,8 +397,10 @@ def spreading(part: Result) -> Blocks:
 def move(part: Result) -> Blocks:
     rows = [("snapshot and catching up", "{catch_up_s:.0f} s"), ("`SET`s / all writes a second", "{sets_per_s:,.0f} / {writes_per_s:,.0f}"),
             ("lag, median / max", "{lag_ms:,.0f} / {lag_ms_max:,.0f} ms"), ("CPU a write, all nodes / importer", "{torc_us:.1f} / {importer_us:.1f} µs"),
-            ("importer's peak memory, caught up / at the end", "{0:.0f} / {1:.0f} MiB"), ("**the writers' pause**", "**{pause_s:.2f} s**"),
-            (f"then releasing {part['ttl_keys']:,} TTLs", "{release_s:.1f} s"), ("`--verify`", "{equal_keys:,} equal keys in {verify_s:.0f} s")]
+            ("importer's peak memory, caught up / at the end", "{0:.0f} / {1:.0f} MiB"),
+            ("**the writers' pause:** the last writes", "**{pause_s:.2f} s**"),
+            (f"**the writers' pause:** releasing {part['ttl_keys']:,} TTLs", "**{release_s:.1f} s**"),
+            ("`--verify`", "{equal_keys:,} equal keys in {verify_s:.0f} s")]
     return [text(f"""A Redis takes `SET`s of 100 bytes and up to {part['jobs_per_s']} jobs of BullMQ a second, while
                  [`torc import --follow`](../moving.md#2-bring-the-data) moves it to three nodes on the same machine. The writers stop
                  {part['steady_s']:.0f} s after it has caught up. Their pause lasts until it says `ready`, and excludes their own start."""),

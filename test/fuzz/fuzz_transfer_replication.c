@@ -83,7 +83,7 @@ static void check_info(struct slice info)
 
 static void check_unit(struct slice unit, struct command_words *words)
 {
-    static struct held held; /* bounded, and too large to be cleared for each input */
+    struct held held = {0};
     struct slice cut = slice_make(unit.data, hash_bytes(0, unit.data, unit.len) % unit.len), none;
     CHECK(commands_take_unit(&cut, words, &none) == ST_AGAIN);
     while (unit.len > 0) {

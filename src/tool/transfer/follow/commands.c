@@ -288,10 +288,8 @@ int commands_adapt(struct command_words *w, int64_t now_ms, struct held *held)
     bool of_fields = is(w, 0, "hsetex") || is(w, 0, "hpexpireat");
     held->has_far_fields |= of_fields && at_ms >= HELD_SPAN_MS && at_ms < HELD_SHIFT_MS;
     if (at_ms >= 0 && at_ms < HELD_SPAN_MS) {
-        if (of_fields)
-            held->has_fields = true;
-        else
-            held_note_key(held, w->argv[is(w, 0, "msetex") ? 2 : 1], at_ms - now_ms);
+        held->has_fields |= of_fields;
+        held->has_keys |= !of_fields;
         at_ms += HELD_SHIFT_MS;
     }
     w->argv[place.at] = slice_make(w->time, number_format_i64(w->time, at_ms));

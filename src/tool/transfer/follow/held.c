@@ -3,13 +3,9 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "base/hash.h"
 #include "base/mem.h"
 #include "client/retry.h"
 #include "transfer/scan.h"
-
-#define URGENT_TTL_MS_MAX    600000
-#define URGENT_KEY_BYTES_MAX 256
 
 /* Releases a key. With a cursor, also one page of its fields. Returns the number of released times,
  * and the next cursor. */
@@ -38,24 +34,6 @@ struct todo {
     struct slice key;
     char cursor[NUMBER_TEXT_MAX + 1]; /* "": not its fields */
 };
-
-void held_note_key(struct held *h, struct slice key, int64_t ttl_ms)
-{
-    h->has_keys = true;
-    if (ttl_ms > URGENT_TTL_MS_MAX || key.len > URGENT_KEY_BYTES_MAX)
-        return;
-    struct held_key *slot =
-        &h->urgent[hash_bytes((uint64_t)h->database, key.data, key.len) % HELD_URGENT_KEYS];
-    slot->database = h->database;
-    buffer_clear(&slot->name);
-    buffer_append_slice(&slot->name, key);
-}
-
-void held_done(struct held *h)
-{
-    for (size_t i = 0; i < HELD_URGENT_KEYS; i++)
-        buffer_free(&h->urgent[i].name);
-}
 
 /* Runs the script once for each item. Leaves those in the list that have further pages. */
 static int run_scripts(struct release *r, struct todo *list, size_t *count, struct failure *failure)
@@ -119,21 +97,8 @@ static int release_keys(void *ctx, struct resp_reply *keys, struct failure *fail
     return st;
 }
 
-static int release_urgent(struct release *r, struct failure *failure)
-{
-    MEM_AUTO struct resp_reply *items = mem_alloc(HELD_URGENT_KEYS * sizeof(*items));
-    struct resp_reply keys = {.items = items};
-    for (size_t i = 0; i < HELD_URGENT_KEYS; i++) {
-        const struct buffer *key = &r->held->urgent[i].name;
-        if (key->len > 0 && r->held->urgent[i].database == r->held->database)
-            items[keys.count++] = (struct resp_reply){.data = key->data, .len = key->len};
-    }
-    return release_keys(r, &keys, failure);
-}
-
 /* A scan misses a key that is renamed meanwhile, so scans are repeated until one finds nothing. */
-int held_release(struct held *h, enum held_scope scope, struct client *client,
-                 struct failure *failure)
+int held_release(struct held *h, bool is_alone, struct client *client, struct failure *failure)
 {
     struct release r = {
         .held = h,
@@ -141,12 +106,10 @@ int held_release(struct held *h, enum held_scope scope, struct client *client,
         .retry.timeout_ms = client->timeout_ms};
     for (;;) {
         int st = client_connect(client, failure);
-        if (st == 0 && scope == HELD_URGENT)
-            st = release_urgent(&r, failure);
         uint64_t before = h->released;
-        if (st == 0 && scope == HELD_ALL)
+        if (st == 0)
             st = scan_names(&r.from, NULL, release_keys, &r, failure);
-        if (st == 0 && h->released == before)
+        if (st == 0 && (is_alone || h->released == before))
             return 0;
         if (st < 0) {
             client_disconnect(client);

@@ -7,9 +7,8 @@
 
 #include "client/client.h"
 
-#define HELD_SHIFT_MS    (INT64_C(1) << 45) /* 1,115 years; a field's time must stay below 2^46 */
-#define HELD_SPAN_MS     (INT64_C(1) << 44) /* times after the year 2527 are stored as they are */
-#define HELD_URGENT_KEYS 4096
+#define HELD_SHIFT_MS (INT64_C(1) << 45) /* 1,115 years; a field's time must stay below 2^46 */
+#define HELD_SPAN_MS  (INT64_C(1) << 44) /* times after the year 2527 are stored as they are */
 
 static inline bool held_is(int64_t at_ms)
 {
@@ -24,21 +23,10 @@ static inline int64_t held_true_time(int64_t at_ms)
 struct held { /* all zero: nothing is held */
     bool has_keys, has_fields;
     bool has_far_fields; /* a field's time is too late to be held, yet below the held ones */
-    /* Recent keys with short TTLs, such as locks, by hash. A collision replaces the older one. */
-    struct held_key {
-        int database;
-        struct buffer name;
-    } urgent[HELD_URGENT_KEYS];
-    int database; /* of the urgent keys that are noted or released next; the caller sets it */
     uint64_t released;
 };
 
-void held_note_key(struct held *h, struct slice key, int64_t ttl_ms);
-void held_done(struct held *h);
-
-enum held_scope { HELD_URGENT, HELD_ALL };
-
 /* Gives keys and fields of the client's keyspace their true expiry times. Each key changes
- * atomically, so other clients may write meanwhile. It can be repeated. */
-int held_release(struct held *h, enum held_scope scope, struct client *client,
-                 struct failure *failure);
+ * atomically, so other clients may write meanwhile. If none does, `is_alone` spares a scan. It can
+ * be repeated. */
+int held_release(struct held *h, bool is_alone, struct client *client, struct failure *failure);

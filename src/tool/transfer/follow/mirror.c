@@ -131,7 +131,6 @@ static int add_write(struct mirror *m, struct failure *failure)
     int st = mirror_admit(m, m->database, failure);
     if (st < 0 || !mirror_follows(m, m->database))
         return st;
-    m->held.database = m->database;
     if (commands_adapt(w, (int64_t)wall_ms(), &m->held) < 0) {
         struct sink_mark mark;
         sink_mark_key(&mark, w->argv[1]);
@@ -366,7 +365,7 @@ int mirror_sync(struct mirror *m, struct failure *failure)
 
 /* --- the end --- */
 
-int mirror_release(struct mirror *m, enum held_scope scope, struct failure *failure)
+int mirror_release(struct mirror *m, bool is_alone, struct failure *failure)
 {
     const struct slice ping = slice_str("PING"); /* selects the database, with retries */
     if (!m->held.has_keys && !m->held.has_fields)
@@ -376,10 +375,9 @@ int mirror_release(struct mirror *m, enum held_scope scope, struct failure *fail
         if (!mirror_has_admitted(m, database))
             continue;
         REPLY_AUTO struct resp_reply pong = {0};
-        m->held.database = database;
         st = applier_call(&m->applier, mirror_target(m, database), 1, &ping, failure, &pong);
         if (st == 0)
-            st = held_release(&m->held, scope, m->applier.client, failure);
+            st = held_release(&m->held, is_alone, m->applier.client, failure);
     }
     return st;
 }
@@ -387,7 +385,6 @@ int mirror_release(struct mirror *m, enum held_scope scope, struct failure *fail
 void mirror_done(struct mirror *m)
 {
     applier_done(&m->applier);
-    held_done(&m->held);
     buffer_free(&m->deleted);
     buffer_free(&m->words.memory);
 }

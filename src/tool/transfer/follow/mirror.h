@@ -46,8 +46,8 @@ int mirror_flush(struct mirror *m, struct failure *failure);
 int mirror_check_evictions(struct mirror *m, enum evictions_moment moment, struct failure *failure);
 /* Waits until Torc has all applied writes on disk. ST_DENIED: it can't confirm that. */
 int mirror_sync(struct mirror *m, struct failure *failure);
-/* Releases the held TTLs of all keyspaces that were written. */
-int mirror_release(struct mirror *m, enum held_scope scope, struct failure *failure);
+/* Releases the held TTLs of all keyspaces that were written. `is_alone` is as in held.h. */
+int mirror_release(struct mirror *m, bool is_alone, struct failure *failure);
 void mirror_done(struct mirror *m);
 
 bool mirror_follows(const struct mirror *m, int database);

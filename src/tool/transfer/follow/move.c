@@ -68,10 +68,14 @@ static void print_notes(const struct move *m)
                 mirror->applier.lost_replies);
 }
 
-static int release(struct move *m, struct failure *failure)
+/* The writers of a complete move wait for `ready`: a write to a key whose true time has passed
+ * would build on its old value, and be deleted with it. */
+static int release(struct move *m, bool is_complete, struct failure *failure)
 {
     interrupt_clear();
-    int st = mirror_release(&m->mirror, HELD_ALL, failure);
+    if (is_complete && (m->mirror.held.has_keys || m->mirror.held.has_fields))
+        move_report(m, "releasing", 0, "the TTLs. Keep the writers stopped");
+    int st = mirror_release(&m->mirror, is_complete, failure);
     if (st < 0)
         return failure_set(failure, st,
                            "%.400s%s Some keys don't expire until you run the same command with "
@@ -119,24 +123,16 @@ static int run_move(struct move *m, struct failure *failure)
     rounds_done(&m->rounds);
     receiver_stop(&m->receiver); /* the source must not wait for a replica that applies no more */
     print_notes(m);
-    if (st == 0 && mirror_release(&m->mirror, HELD_URGENT, &why) < 0)
-        failure_print(&why); /* release() covers these keys too */
-    if (st == 0)
-        move_report(m, "ready", 0, "Torc has all writes of the source. %s",
-                    m->args->verify ? "Keep the writers stopped for --verify"
-                                    : "Start the writers on Torc");
     if (st < 0 && m->mirror.applier.request > 0) {
         failure_print(failure); /* now, since the release may take long */
         failure_set(failure, st, "the move is incomplete. To repeat it, flush what was copied.");
     }
-    if (release(m, &why) < 0)
+    if (release(m, st == 0, &why) < 0)
         return (*failure = why).status;
-    if (st == 0 && m->follows_keys) /* `keys` counts some twice, and new ones not at all */
-        move_report(m, "done", 0, "copied all keys; TTLs are running");
-    else if (st == 0)
-        move_report(m, "done", 0, "copied %" PRIu64 " %s and %" PRIu64 " %s; TTLs are running",
-                    COUNTED(m->mirror.keys, "key", "keys"),
-                    COUNTED(m->mirror.writes, "write", "writes"));
+    if (st == 0)
+        move_report(m, "ready", 0, "Torc has all writes of the source. %s",
+                    m->args->verify ? "Keep the writers stopped for --verify"
+                                    : "Start the writers on Torc");
     return st;
 }
 
@@ -151,11 +147,11 @@ static int run_release(struct move *m, struct client *target, struct failure *fa
     held->has_fields = !client_error_is(&probe, "ERR unknown command");
     if (st == 0)
         st = m->args->all ? keyspaces_list(target, true, failure, &list)
-                          : held_release(held, HELD_ALL, target, failure);
+                          : held_release(held, false, target, failure);
     for (size_t i = 0; st == 0 && i < list.count; i++) {
         st = keyspaces_use(target, list.rows[i].name, false, failure, &created);
         if (st == 0)
-            st = held_release(held, HELD_ALL, target, failure);
+            st = held_release(held, false, target, failure);
     }
     keyspaces_free(&list);
     if (st == 0)
