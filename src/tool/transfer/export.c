@@ -228,11 +228,11 @@ static int open_output(struct export *ex, struct failure *failure)
     }
     bool dangling = !there && lstat(ex->path, &info) == 0;
     if (dangling || (there && !S_ISREG(info.st_mode))) {
-        ex->fd = open(ex->path, O_WRONLY | (dangling ? O_CREAT : 0) | O_NOCTTY | O_CLOEXEC, 0666);
+        ex->fd = open(ex->path, O_WRONLY | (dangling ? O_CREAT : 0) | O_NOCTTY | O_CLOEXEC, 0600);
         return ex->fd < 0 ? failure_errno(failure, errno, "can't write", ex->path) : 0;
     }
     interrupt_defer_exit(); /* the temporary file has to go first */
-    int err = replace_begin(&ex->file, ex->path, 0666);
+    int err = replace_begin(&ex->file, ex->path, 0600);
     ex->fd = ex->file.fd;
     if (err == ENAMETOOLONG)
         return failure_set(failure, ST_LIMIT, "the name %s is too long.", ex->path);

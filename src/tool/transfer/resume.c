@@ -78,7 +78,7 @@ int resume_save(const char *file, const struct resume_state *state, struct failu
                   state->server, "keyspace", state->keyspace, "options", state->options, "in_array",
                   state->place.in_array, "overwritten", (json_int_t)state->overwritten);
     MEM_AUTO char *text = json_dumps(root, JSON_COMPACT);
-    int err = text != NULL ? replace_file(path, 0666, slice_str(text)) : EIO;
+    int err = text != NULL ? replace_file(path, 0600, slice_str(text)) : EIO;
     json_decref(root);
     return err != 0 ? failure_errno(failure, err, "can't write", path) : 0;
 }
