@@ -5,11 +5,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "base/oom.h"
 #include "cli/args_parse.h"
 #include "cli/oneshot.h"
 #include "cli/quit_key.h"
 #include "cli/repl.h"
+#include "cli/secrets.h"
 #include "cli/verbs.h"
 #include "client/client.h"
 #include "client/options.h"
@@ -90,7 +92,8 @@ int cli_main(int argc, char **argv)
     struct failure failure;
     struct args args;
     oom_handler = on_out_of_memory;
-    if (args_parse(argc, argv, &failure, &args) < 0) {
+    MEM_AUTO char **words = secrets_hide(argc, argv);
+    if (args_parse(argc, words, &failure, &args) < 0) {
         failure_print(&failure);
         return CLI_ERROR;
     }

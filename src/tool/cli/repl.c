@@ -21,6 +21,7 @@
 #include "cli/oneshot.h"
 #include "cli/reply_tables.h"
 #include "cli/screen.h"
+#include "cli/secrets.h"
 #include "cli/tolerance.h"
 #include "cli/typos.h"
 #include "cli/verbs.h"
@@ -48,24 +49,6 @@ struct repl {
     struct editor *editor;  /* NULL: lines are piped in */
     struct buffer answered; /* a line that was typed at a question, and is to be run; or nothing */
 };
-
-bool repl_is_secret(size_t argc, const struct slice *argv)
-{
-    if (argc == 0)
-        return false;
-    if (slice_is_word(argv[0], "auth") || slice_is_word(argv[0], "acl") ||
-        slice_is_word(argv[0], "migrate"))
-        return true;
-    bool config = slice_is_word(argv[0], "config"), hello = slice_is_word(argv[0], "hello");
-    for (size_t i = 1; i < argc; i++) {
-        if ((hello && slice_is_word(argv[i], "auth")) ||
-            (config &&
-             (slice_is_word(argv[i], "requirepass") || slice_is_word(argv[i], "masterauth") ||
-              slice_is_word(argv[i], "password"))))
-            return true;
-    }
-    return false;
-}
 
 /* ---- the editor asks ---- */
 
@@ -478,19 +461,15 @@ static bool run_line(struct repl *r, struct slice line)
 {
     struct quote_args words;
     struct failure failure;
-    if (quote_split(line, &words) < 0) {
-        if (r->editor != NULL)
-            editor_remember(r->editor, line);
+    int st = quote_split(line, &words);
+    if (r->editor != NULL && (st < 0 || words.count > 0) && !secrets_in_line(line))
+        editor_remember(r->editor, line);
+    if (st < 0) {
         failure_set(&failure, ST_INVALID, "the quotes of this line don't match.");
         print_failure(r, &failure);
         return true;
     }
-    bool more = true;
-    if (words.count > 0) {
-        if (r->editor != NULL && !repl_is_secret(words.count, words.items))
-            editor_remember(r->editor, line);
-        more = run_words(r, line, words.count, words.items);
-    }
+    bool more = words.count == 0 || run_words(r, line, words.count, words.items);
     quote_args_free(&words);
     fflush(stdout);
     return more;

@@ -17,7 +17,7 @@ static const char *advice(const struct resp_reply *error)
         const char *code, *advice;
     } table[] = {
         {"NOAUTH", " (write its password into the address: redis://:PASSWORD@host:port/0)"
-                   ". To hide it from `ps`, use --source-password-file or TORC_SOURCE_PASSWORD."},
+                   ". Or use --source-password-file or TORC_SOURCE_PASSWORD."},
         {"WRONGPASS",
          " (check user and password in redis://user:password@host:port; %40 stands for @)"},
         {"NOPERM", " (name a user who may read: redis://user:password@host:port)"},
