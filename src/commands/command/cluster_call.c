@@ -1,6 +1,5 @@
 #include "command/cluster_call.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <strings.h>
@@ -10,6 +9,8 @@
 #include "command/session_state.h"
 
 #define NO_CLUSTER_TEXT "ERR This instance has cluster support disabled"
+/* A shorter beginning of an id might be the name of a former member, such as "db1". */
+#define ID_DIGITS_MIN 8
 
 bool cluster_look_clustered(const struct call *c)
 {
@@ -71,19 +72,21 @@ static bool begins(const char *text, struct slice with)
     return strlen(text) >= with.len && strncasecmp(text, (const char *)with.data, with.len) == 0;
 }
 
-enum likeness { UNLIKE, LIKE, SAME };
+/* A node without the setting node-id is named after the id that it had at its first start. */
+static bool is_generated(const char *name)
+{
+    return strlen(name) == 16 && name[strspn(name, "0123456789abcdef")] == '\0';
+}
 
-static enum likeness compare(const struct cluster_member *m, struct slice called)
+static bool has_id(const struct cluster_member *m, struct slice called)
 {
     char id[CLUSTER_ID_BYTES], number[17];
     cluster_look_id(m->id, id);
     snprintf(number, sizeof(number), "%016" PRIx64, m->id);
-    bool by_name = begins(m->name, called);
-    if (by_name && m->name[called.len] == '\0')
-        return SAME;
     if (called.len == CLUSTER_ID_BYTES - 1)
-        return begins(id, called) ? SAME : UNLIKE;
-    return by_name || begins(number, called) ? LIKE : UNLIKE;
+        return begins(id, called);
+    return called.len >= ID_DIGITS_MIN &&
+           (begins(number, called) || (is_generated(m->name) && begins(m->name, called)));
 }
 
 /* "localhost" is this machine, whatever address its nodes tell others. */
@@ -132,63 +135,32 @@ bool cluster_arg_address(struct call *c, int host, int port, struct buffer *out)
     return true;
 }
 
-static bool is_hex(const char *name)
-{
-    return name[strspn(name, "0123456789abcdefABCDEF")] == '\0';
-}
-
-/* A node without the setting node-id is named after the id that it had at its first start. */
-static bool is_generated(const char *name)
-{
-    return strlen(name) == 16 && is_hex(name);
-}
-
-/* Whether `prefix`, which abbreviates only `m`, may instead be the name of a former member. */
-static bool may_be_former(const struct cluster_state *state, const struct cluster_member *m,
-                          struct slice prefix)
-{
-    unsigned count;
-    const struct cluster_member *members = cluster_state_members(state, &count);
-    if (begins(m->name, prefix) && !is_generated(m->name))
-        return isdigit(prefix.data[prefix.len - 1]) && isdigit((uint8_t)m->name[prefix.len]);
-    /* It begins an id. So may a name such as "db9" or "db10", if another member is called "db8". */
-    for (const struct cluster_member *other = members; other < members + count; other++) {
-        if (is_hex(other->name) && !is_generated(other->name) &&
-            prefix.len <= strlen(other->name) + 1)
-            return true;
-    }
-    return false;
-}
-
-/* *ret_like is the number of members that `called` abbreviates. */
+/* *ret_like is the number of members whose ids `called` begins. */
 static const struct ring_member *find(const struct cluster_view *view, struct slice called,
-                                      bool strict, unsigned *ret_like)
+                                      unsigned *ret_like)
 {
     unsigned count;
-    const struct cluster_member *members = cluster_state_members(view->state, &count);
-    const struct cluster_member *same = NULL, *like = NULL;
+    const struct cluster_member *members = cluster_state_members(view->state, &count), *like = NULL;
+    const struct ring_map *map = cluster_state_map(view->state);
     *ret_like = 0;
     if (slice_is_word(called, "myself") && cluster_look_self(view) != NULL)
         return cluster_look_self(view);
     for (const struct cluster_member *m = members; m < members + count && called.len > 0; m++) {
-        enum likeness likeness = compare(m, called);
-        if (likeness == SAME && (same == NULL || slice_equal(slice_str(m->name), called)))
-            same = m; /* of two names that differ only in case, the exact one */
-        like = likeness == LIKE ? m : like;
-        *ret_like += likeness == LIKE;
+        if (slice_equal(slice_str(m->name), called))
+            return ring_map_member(map, m->id);
+        if (has_id(m, called)) {
+            like = m;
+            ++*ret_like;
+        }
     }
-    if (same == NULL && like != NULL && *ret_like == 1 &&
-        !(strict && may_be_former(view->state, like, called)))
-        same = like;
-    return same != NULL ? ring_map_member(cluster_state_map(view->state), same->id)
-                        : cluster_look_at(view, called);
+    return *ret_like == 1 ? ring_map_member(map, like->id) : cluster_look_at(view, called);
 }
 
-static const struct ring_member *find_or_reply(struct call *c, const struct cluster_view *view,
-                                               struct slice called, bool strict, const char *hint)
+const struct ring_member *cluster_look_hinted(struct call *c, const struct cluster_view *view,
+                                              struct slice called, const char *hint)
 {
     unsigned like;
-    const struct ring_member *m = find(view, called, strict, &like);
+    const struct ring_member *m = find(view, called, &like);
     int shown = (int)(called.len < 64 ? called.len : 64);
     if (m == NULL)
         reply_error(c, "ERR %s member of the cluster is called '%.*s': CLUSTER STATUS lists them%s",
@@ -198,25 +170,13 @@ static const struct ring_member *find_or_reply(struct call *c, const struct clus
 
 const struct ring_member *cluster_look_named(struct call *c, const struct cluster_view *view, int i)
 {
-    return find_or_reply(c, view, call_arg(c, i), false, "");
-}
-
-const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
-                                              struct slice called)
-{
-    return find_or_reply(c, view, called, true, "");
-}
-
-const struct ring_member *cluster_look_hinted(struct call *c, const struct cluster_view *view,
-                                              struct slice called, const char *hint)
-{
-    return find_or_reply(c, view, called, true, hint);
+    return cluster_look_hinted(c, view, call_arg(c, i), "");
 }
 
 const struct ring_member *cluster_look_find(const struct cluster_view *view, struct slice called)
 {
     unsigned like;
-    return find(view, called, true, &like);
+    return find(view, called, &like);
 }
 
 uint64_t cluster_look_leader(const struct call *c, unsigned partition)

@@ -18,20 +18,15 @@ bool cluster_look_shown(const struct call *c);
  * cluster_look() includes this check. */
 bool cluster_look_refused(struct call *c);
 bool cluster_look_known(const struct call *c); /* and what the cluster log says is known */
-/* The member that argv[i] names: by its name, its id, its address, or a beginning of a name or id
- * that only one member has; "myself" is this node. NULL: replied that there is none, or more than
- * one. */
+/* The member that argv[i] names: by its exact name, its address, or at least eight digits of its id
+ * or generated name; "myself" is this node. A chosen name has no short forms, so a repeated command
+ * for a member that is gone takes no other. NULL: replied that there is none, or more than one. */
 const struct ring_member *cluster_look_named(struct call *c, const struct cluster_view *view,
                                              int i);
-/* The same for commands that take a member out of the cluster. When such a command is repeated, the
- * name of the member that is gone must not abbreviate another. So a prefix may not split a number
- * in a chosen name ("n1" for n10), nor be a prefix of an id that looks like the members' names. */
-const struct ring_member *cluster_look_called(struct call *c, const struct cluster_view *view,
-                                              struct slice called);
-/* As cluster_look_called(), and appends `hint` to the error. */
+/* The same for any word. It appends `hint` to the error. */
 const struct ring_member *cluster_look_hinted(struct call *c, const struct cluster_view *view,
                                               struct slice called, const char *hint);
-/* As cluster_look_called(), but replies nothing. */
+/* The same, but replies nothing. */
 const struct ring_member *cluster_look_find(const struct cluster_view *view, struct slice called);
 /* The one member whose client or peer address is "host:port"; NULL: none. No name is resolved. */
 const struct ring_member *cluster_look_at(const struct cluster_view *view, struct slice address);

@@ -90,8 +90,9 @@ void cmd_leave(struct call *c)
     const struct cluster_view *view = cluster_look(c);
     if (view == NULL)
         return;
-    const struct ring_member *m =
-        c->argc > 1 ? cluster_look_called(c, view, buffer_slice(&node)) : cluster_look_self(view);
+    const struct ring_member *m = c->argc > 1
+                                      ? cluster_look_hinted(c, view, buffer_slice(&node), "")
+                                      : cluster_look_self(view);
     unsigned members;
     cluster_state_members(view->state, &members);
     bool by_address = m != NULL && cluster_look_at(view, buffer_slice(&node)) == m;

@@ -158,8 +158,7 @@ static bool change(struct call *c, const struct cluster_view *view, struct clust
         reply_usage(c);
         return false;
     }
-    const struct ring_member *m = leave || remove ? cluster_look_called(c, view, call_arg(c, 3))
-                                                  : cluster_look_named(c, view, 3);
+    const struct ring_member *m = cluster_look_named(c, view, 3);
     if (m == NULL)
         return false;
     if (weight)

@@ -226,8 +226,7 @@ static void take_for_dead(struct call *c, const struct ring_member *m, int optio
 void cmd_cluster_remove(struct call *c)
 {
     const struct cluster_view *view = cluster_look(c);
-    const struct ring_member *m =
-        view == NULL ? NULL : cluster_look_called(c, view, call_arg(c, 2));
+    const struct ring_member *m = view == NULL ? NULL : cluster_look_named(c, view, 2);
     if (m == NULL)
         return;
     if (m->state == RING_REMOVING) {
@@ -244,10 +243,8 @@ void cmd_cluster_remove(struct call *c)
 void cmd_cluster_replace(struct call *c)
 {
     const struct cluster_view *view = cluster_look(c);
-    const struct ring_member *dead =
-        view == NULL ? NULL : cluster_look_called(c, view, call_arg(c, 2));
-    const struct ring_member *heir =
-        dead == NULL ? NULL : cluster_look_called(c, view, call_arg(c, 3));
+    const struct ring_member *dead = view == NULL ? NULL : cluster_look_named(c, view, 2);
+    const struct ring_member *heir = dead == NULL ? NULL : cluster_look_named(c, view, 3);
     if (heir == NULL)
         return;
     struct cluster_command command = {

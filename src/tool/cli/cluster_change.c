@@ -313,8 +313,13 @@ static int run_leave(const struct args *args, struct client *client)
     int count = 1;
     for (; count + 1 < args->operand_count; count++)
         words[count] = args->operands[count + 1];
-    if (count == 1 && isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) && !confirm_leave(args, client))
+    bool can_ask = isatty(STDIN_FILENO) && isatty(STDOUT_FILENO);
+    if (count == 1 && can_ask && !confirm_leave(args, client))
         return CLI_ERROR;
+    if (count == 1 && !can_ask && client->servers != NULL && client->servers->count > 1) {
+        fputs("torc: any of these servers might leave: write torc cluster leave NODE\n", stderr);
+        return CLI_ERROR;
+    }
     REPLY_AUTO struct resp_reply before =
         args->watch ? status_or_nil(client) : (struct resp_reply){0};
     if (!cluster_ask(client, count, words, &reply))

@@ -78,6 +78,10 @@ static void expect_no_member(const char *name)
         {"CLUSTER REBUILD n2", "FORCE"},
         {"CLUSTER PLAN LEAVE", ""},
         {"CLUSTER PLAN REMOVE", ""},
+        {"CLUSTER PLAN WEIGHT", "0"},
+        {"CLUSTER WEIGHT", "0"},
+        {"CLUSTER ZONE", "east"},
+        {"CLUSTER KEEP", ""},
     };
     char line[80], error[80];
     snprintf(error, sizeof(error), "-ERR no member of the cluster is called '%s'", name);
@@ -98,12 +102,10 @@ static void test_cut_name_takes_no_other_node(void **state)
     add_named(UINT64_C(0xe000000000000001), "torc-10");
     add_named(UINT64_C(0xe000000000000002), "rack27.example");
     expect_no_member("torc-1");
-    expect_no_member("RACK2");
+    expect_no_member("torc");
+    expect_no_member("rack27.e");
+    expect_no_member("TORC-10");
     assert_int_equal(fake_log.proposed, 0);
-    expect_begin(ask_text("CLUSTER WEIGHT torc-1 50"), "+OK"); /* it can be undone */
-    expect_removes("CLUSTER REMOVE rack27 FORCE", UINT64_C(0xe000000000000002));
-    add_named(UINT64_C(0xe000000000000003), "torc-1b");
-    expect_in("CLUSTER REMOVE torc-1 FORCE", "more than one member");
     add_named(UINT64_C(0xe000000000000004), "TORC-10");
     expect_removes("CLUSTER REMOVE TORC-10 FORCE", UINT64_C(0xe000000000000004));
 }
@@ -113,26 +115,27 @@ static void test_prefix_of_id(void **state)
     add_named(UINT64_C(0x9876000000000001), "9876000000000001");
     add_named(UINT64_C(0x8765000000000001), "9123000000000001"); /* as after found-anew */
     add_named(UINT64_C(0x7654000000000001), "west");
-    expect_removes("CLUSTER REMOVE 98 FORCE", UINT64_C(0x9876000000000001));
-    expect_removes("CLUSTER REMOVE 91 FORCE", UINT64_C(0x8765000000000001));
-    expect_removes("CLUSTER REMOVE 76 FORCE", UINT64_C(0x7654000000000001));
-    add_named(UINT64_C(0xdb10500000000001), "db8");
+    add_named(UINT64_C(0xdb10500000000001), "east");
+    add_named(UINT64_C(0xdb10500010000001), "north");
     expect_no_member("db1");
-    expect_no_member("db10");
-    expect_removes("CLUSTER REMOVE db105 FORCE", UINT64_C(0xdb10500000000001));
+    expect_no_member("9876000");
+    expect_in("CLUSTER REMOVE db105000 FORCE", "more than one member");
+    expect_removes("CLUSTER REMOVE 98760000 FORCE", UINT64_C(0x9876000000000001));
+    expect_removes("CLUSTER REMOVE 91230000 FORCE", UINT64_C(0x8765000000000001));
+    expect_removes("CLUSTER REMOVE 76540000 FORCE", UINT64_C(0x7654000000000001));
 }
 
 static void test_names(void **state)
 {
     fake_expect(client,
-                "CLUSTER WEIGHT n2 150\r\nCLUSTER WEIGHT 2222 150\r\n"
+                "CLUSTER WEIGHT n2 150\r\nCLUSTER WEIGHT 22220000 150\r\n"
                 "CLUSTER WEIGHT 0000000000000000000000002222000000000001 150\r\n"
                 "CLUSTER WEIGHT MYSELF 120\r\n",
                 "+OK\r\n+OK\r\n+OK\r\n+OK\r\n");
     assert_int_equal(ring_map_member(cluster_state_map(fake_state), fake_member(1))->weight, 150);
     assert_int_equal(ring_map_member(cluster_state_map(fake_state), FAKE_SELF)->weight, 120);
     fake_expect(client, "CLUSTER WEIGHT n 1\r\nCLUSTER WEIGHT m 1\r\nCLUSTER WEIGHT \"\" 1\r\n",
-                "-ERR more than one member of the cluster is called 'n': CLUSTER STATUS lists "
+                "-ERR no member of the cluster is called 'n': CLUSTER STATUS lists "
                 "them\r\n"
                 "-ERR no member of the cluster is called 'm': CLUSTER STATUS lists them\r\n"
                 "-ERR no member of the cluster is called '': CLUSTER STATUS lists them\r\n");

@@ -255,7 +255,7 @@ static void test_resumes_only_with_known_names(void **state)
     client = fake_connect(node, 0);
     expect_in("CLUSTER REBUILD " NORTH " n16", "-ERR no member of the cluster is called 'n16'");
     expect_in("CLUSTER REBUILD " NORTH " n16 FORCE", "is called 'n16'");
-    expect_in("CLUSTER REBUILD " NORTH " n FORCE", "-ERR more than one member");
+    expect_in("CLUSTER REBUILD " NORTH " n FORCE", "-ERR no member");
     assert_int_equal(count_removing(), RING_REPLICAS_MAX);
     expect_in("CLUSTER REBUILD " NORTH " FORCE", "+OK");
     check_north_rebuilt(stopped);
