@@ -13,7 +13,7 @@ struct reader;
     "a keyspace can't have both HISTORY and a POLICY that evicts: the history would keep what " \
     "eviction frees"
 
-/* Redis' names. lru, lfu and random choose their victims alike. The numbers are stored. */
+/* Redis' names. lru and random choose their victims alike. The numbers are stored. */
 enum size_policy {
     SIZE_NOEVICTION,
     SIZE_ALLKEYS_LRU,

@@ -4,11 +4,12 @@
 
 #include "base/pages.h"
 
-#define WAYS     8 /* a cache line */
-#define TAG_BITS 22
-#define TAG_MASK ((UINT64_C(1) << TAG_BITS) - 1)
-#define SETS_MIN 256
-#define SETS_MAX (UINT64_C(1) << 19) /* 32 MiB; 11 bits of a tag are left to tell keys apart */
+#define WAYS           8 /* a cache line */
+#define TAG_BITS       22
+#define TAG_MASK       ((UINT64_C(1) << TAG_BITS) - 1)
+#define SETS_MIN       256
+#define SETS_MAX       (UINT64_C(1) << 19) /* 32 MiB; 11 bits of a tag are left to tell keys apart */
+#define HALF_LIFE_BITS 16                  /* of a count, in milliseconds */
 
 struct read_set {
     uint64_t entries[WAYS];
@@ -33,19 +34,32 @@ static inline uint64_t *find(const struct read_times *r, uint64_t hash)
     return oldest;
 }
 
+/* A lead of n half-lives stands for about 2^n reads, so one more adds 1/2^n of a half-life. */
+static uint64_t after_one_more(uint64_t at_ms, uint64_t now_ms)
+{
+    at_ms = at_ms > now_ms ? at_ms : now_ms;
+    uint64_t n = (at_ms - now_ms) >> HALF_LIFE_BITS;
+    return n > HALF_LIFE_BITS ? at_ms : at_ms + (UINT64_C(1) << (HALF_LIFE_BITS - n));
+}
+
+static uint64_t time_of(uint64_t entry, uint64_t hash)
+{
+    return (entry & TAG_MASK) == tag_of(hash) ? entry >> TAG_BITS : 0;
+}
+
 void read_times_note(struct read_times *r, uint64_t hash, uint64_t now_ms)
 {
     if (r->count == 0)
         return;
     uint64_t *entry = find(r, hash);
-    if (*entry >> TAG_BITS <= now_ms)
-        *entry = now_ms << TAG_BITS | tag_of(hash);
+    uint64_t at_ms = r->counts_reads ? after_one_more(time_of(*entry, hash), now_ms) : now_ms;
+    if (*entry >> TAG_BITS <= at_ms)
+        *entry = at_ms << TAG_BITS | tag_of(hash);
 }
 
 uint64_t read_times_get(const struct read_times *r, uint64_t hash)
 {
-    uint64_t entry = r->count > 0 ? *find(r, hash) : 0;
-    return (entry & TAG_MASK) == tag_of(hash) ? entry >> TAG_BITS : 0;
+    return r->count > 0 ? time_of(*find(r, hash), hash) : 0;
 }
 
 void read_times_fit(struct read_times *r, uint64_t keys, uint64_t bytes_max)
@@ -65,6 +79,7 @@ void read_times_fit(struct read_times *r, uint64_t keys, uint64_t bytes_max)
                                 entry >> TAG_BITS);
         }
     }
+    fitted.counts_reads = r->counts_reads;
     read_times_clear(r);
     *r = fitted;
 }

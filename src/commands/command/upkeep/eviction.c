@@ -250,9 +250,12 @@ static uint64_t share(uint64_t bytes, struct sizes_pace pace, struct weight_tota
 }
 
 /* The cutoff of a pausing shard ages until the shard takes part again. Its keys may have been used
- * meanwhile, so it does not come back as the oldest. */
+ * meanwhile, so it does not come back as the oldest. A cutoff that LFU has put into the
+ * future would not age, although unread keys arrive. */
 static void pause_round(struct eviction *x)
 {
+    if (x->cutoff_ms > x->of->shard->now_ms)
+        x->cutoff_ms = x->of->shard->now_ms;
     uint64_t most_ms = x->age_min_ms + x->age_min_ms / 8;
     if (x->age_min_ms != 0 && cutoff_age_ms(x) >= x->age_min_ms)
         x->age_ms = cutoff_age_ms(x) < most_ms ? cutoff_age_ms(x) : most_ms;

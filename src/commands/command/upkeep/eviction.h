@@ -7,6 +7,9 @@
  * partition that this shard has begun to lead, since its reads went elsewhere. Both exceptions end
  * after two seconds without a victim: a long first lap then goes by its samples so far.
  *
+ * Under an LFU policy only the times of reads differ: those of keys that are read often lie in the
+ * future.
+ *
  * Under a volatile policy the hand learns where a partition's keys with a TTL begin and end. It
  * passes the other keys in between, as many in a round as the shard's time allows.
  *

@@ -182,6 +182,7 @@ static void space_round(struct space *s)
     if (s->eviction == NULL)
         s->eviction = eviction_create(w);
     unsigned limits = (unsigned)__builtin_popcountll(node->keyspaces.limited);
+    reads->counts_reads = limit.policy == SIZE_ALLKEYS_LFU || limit.policy == SIZE_VOLATILE_LFU;
     read_times_fit(reads, keys, shares_limit(node, SHARE_READ_TIMES) / limits);
     eviction_round(s->eviction, pace, led);
 }

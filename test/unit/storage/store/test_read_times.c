@@ -37,8 +37,28 @@ static void test_grows_and_shrinks(void **state)
     read_times_clear(&r);
 }
 
+static void test_counts_reads(void **state)
+{
+    enum { NOW_MS = 1000, HALF_LIFE_MS = 65536 };
+    struct read_times r = {.counts_reads = true};
+    read_times_fit(&r, 1, UINT64_MAX);
+    for (uint64_t n = 0; n < 20; n++)
+        for (uint64_t read = 0; read < UINT64_C(1) << n; read++)
+            read_times_note(&r, hash_of(n), NOW_MS);
+    read_times_fit(&r, KEYS, UINT64_MAX); /* a move is no read */
+    for (uint64_t n = 0; n < 20; n++) {
+        uint64_t half_lives = (read_times_get(&r, hash_of(n)) - NOW_MS) / HALF_LIFE_MS;
+        assert_int_equal(half_lives, n == 0 ? 1 : n < 17 ? n : 17);
+    }
+    uint64_t later_ms = NOW_MS + 20 * HALF_LIFE_MS; /* all counts have decayed */
+    read_times_note(&r, hash_of(19), later_ms);
+    assert_int_equal(read_times_get(&r, hash_of(19)), later_ms + HALF_LIFE_MS);
+    read_times_clear(&r);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_grows_and_shrinks)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_grows_and_shrinks),
+                                       cmocka_unit_test(test_counts_reads)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
