@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "client/fields.h"
 #include "client/retry.h"
+#include "transfer/left_behind.h"
 #include "types/rdb_bytes.h"
 
 static const char *advice(const struct resp_reply *error)
@@ -16,7 +17,7 @@ static const char *advice(const struct resp_reply *error)
         const char *code, *advice;
     } table[] = {
         {"NOAUTH", " (write its password into the address: redis://:PASSWORD@host:port/0)"
-                   ". To hide it from `ps`, use --source-password-file or TORC_SOURCE_PASSWORD."},
+                   ". Or use --source-password-file or TORC_SOURCE_PASSWORD."},
         {"WRONGPASS",
          " (check user and password in redis://user:password@host:port; %40 stands for @)"},
         {"NOPERM", " (name a user who may read: redis://user:password@host:port)"},
@@ -395,6 +396,20 @@ int redis_source_list(struct redis_source *s, bool count, struct failure *failur
         keyspaces_free(&list);
     }
     return st;
+}
+
+bool redis_source_is_chosen(const struct redis_source *s, const struct args *args)
+{
+    return args->all || args->keyspace_given || s->url.has_keyspace;
+}
+
+int redis_source_check_choice(struct redis_source *s, const struct args *args,
+                              struct failure *failure)
+{
+    if (redis_source_is_chosen(s, args))
+        return 0;
+    int listed = redis_source_list(s, true, failure);
+    return left_behind_refuse(listed, &s->databases, "end the address with /0", failure);
 }
 
 uint64_t redis_source_count_evictions(struct redis_source *s)
