@@ -8,7 +8,6 @@
 #include <strings.h>
 #include <sys/resource.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "backup/backup_choice.h"
 #include "backup/backup_create.h"
@@ -626,19 +625,6 @@ static void print_pruned(const struct args *args, const struct buffer *names,
     print(&text);
 }
 
-/* Other programs read 6M as months. Scripts may rely on minutes, so they get only a warning. */
-static int check_capital_m(uint64_t keep_ms, struct failure *failure)
-{
-    double n = (double)keep_ms / 60000;
-    failure_set(failure, ST_INVALID,
-                "--keep %gM means minutes, not months. Write %gd for months, or %gm for minutes.",
-                n, n * 31, n);
-    if (isatty(STDIN_FILENO) && (isatty(STDOUT_FILENO) || isatty(STDERR_FILENO)))
-        return ST_INVALID;
-    fprintf(stderr, "torc: WARNING: %s\n", failure->text);
-    return 0;
-}
-
 static int prune(struct asked *a, struct failure *failure)
 {
     BUFFER_AUTO struct buffer names = {0};
@@ -648,9 +634,7 @@ static int prune(struct asked *a, struct failure *failure)
         return failure_set(failure, ST_INVALID,
                            "say how many backups stay, or for how long: torc backup prune "
                            "DIRECTORY --keep 14d");
-    int st = a->args->keep_capital_m ? check_capital_m(keep.ms, failure) : 0;
-    if (st == 0)
-        st = a->args->dry_run ? backup_prune_dry(a->store, keep, failure, &names, &done)
+    int st = a->args->dry_run ? backup_prune_dry(a->store, keep, failure, &names, &done)
                               : backup_prune(a->store, keep, failure, &done);
     if (st == 0)
         print_pruned(a->args, &names, &done);

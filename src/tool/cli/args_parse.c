@@ -73,6 +73,15 @@ static int set_keyspace(struct args *args, const char *value, struct failure *fa
     return 0;
 }
 
+/* Other programs read 6M as months, and a duration reads it as minutes. */
+static int refuse_months(uint64_t keep_ms, struct failure *failure)
+{
+    double n = (double)keep_ms / 60000;
+    return failure_set(failure, ST_INVALID,
+                       "--keep %gM is ambiguous. Write %gd for months, or %gm for minutes.", n,
+                       n * 31, n);
+}
+
 /* Options that need their argument understood. */
 static int apply_parsed(struct args *args, enum option_id id, const char *value,
                         struct failure *failure)
@@ -112,9 +121,8 @@ static int apply_parsed(struct args *args, enum option_id id, const char *value,
         return st;
     case OPTION_KEEP:
         args->keep = 0;
-        args->keep_capital_m = strchr(value, 'M') != NULL && strchr(value, 'M')[1] == '\0';
         if (number_parse_duration(slice_str(value), 0, &args->keep_ms) == 0 && args->keep_ms > 0)
-            return 0;
+            return value[strlen(value) - 1] == 'M' ? refuse_months(args->keep_ms, failure) : 0;
         args->keep_ms = 0;
         if (set_number("keep", value, 1, KEEP_MAX, failure, &number) < 0)
             return failure_set(failure, ST_INVALID,

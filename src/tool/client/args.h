@@ -98,7 +98,6 @@ struct args {
     uint64_t every_ms; /* 0: not said */
     unsigned keep;     /* backups; 0: not said, or as a time */
     uint64_t keep_ms;
-    bool keep_capital_m;       /* that time was written like 6M */
     const char *revision;      /* of etcd init; NULL: not said */
     const char *dir;           /* of certs create; NULL: not said */
     int days;                  /* 0: not said */
