@@ -10,6 +10,7 @@
 #include "backup/backup_order.h"
 #include "backup/backup_origin.h"
 #include "backup/backup_points.h"
+#include "backup/backup_replay.h"
 #include "backup/backup_report.h"
 #include "backup/backup_source.h"
 #include "backup/backup_summary.h"
@@ -39,6 +40,7 @@ struct memory {
     char unfit[BACKUP_NAME_BYTES];  /* see find_ground() */
     char denied[BACKUP_NAME_BYTES]; /* the latest backup when users could not be read */
     uint64_t read_ms;               /* of a backup that was made for the last point */
+    bool has_point;                 /* see check_chain() */
 };
 
 /* The base of a new point: a backup, and the last point that follows it. */
@@ -65,6 +67,7 @@ struct making {
     size_t bytes; /* total size of `rows` */
     bool too_many, store_failed;
     bool foreign; /* the base backup is from another cluster */
+    bool damaged; /* the base backup or an earlier point is */
 };
 
 /* --- finding the base --- */
@@ -353,6 +356,27 @@ static int confirm(struct making *c, bool waits, struct failure *failure)
                        c->point.backup);
 }
 
+/* Removes the new point, and fails, if what it builds on is damaged. Only the first point of a run
+ * is checked, since that reads the whole backup. It is stored first, so that it does not wait. */
+static int check_chain(struct making *c, struct failure *failure)
+{
+    char object[BACKUP_OBJECT_BYTES];
+    struct failure why;
+    int st = backup_verify_chain(c->store, &c->point, &why);
+    c->damaged = st == ST_CORRUPT || st == ST_NOTFOUND || st == ST_IO;
+    backup_point_object(&c->point, object);
+    c->store_failed = st < 0;
+    if (!c->damaged)
+        return st == 0 ? 0
+                       : failure_set(failure, st, "point %s is stored, but not checked: %.400s",
+                                     c->point.name, why.text);
+    fprintf(stderr, "torc: backup %s or one of its points is damaged: making a new backup.\n",
+            c->point.backup);
+    int removed = store_remove(c->store, object, failure);
+    c->damaged = removed == 0;
+    return removed < 0 ? removed : failure_set(failure, st, "%s", why.text);
+}
+
 static void making_free(struct making *c)
 {
     for (size_t i = 0; c->rows != NULL && i < c->m.keyspace_count; i++)
@@ -462,6 +486,9 @@ static int make_point(struct client *client, struct store *store, const char *la
             st = make(&c, client, &ground, label, failure);
             if (st == 0)
                 st = confirm(&c, aside == NULL, failure);
+            if (st == 0 && backups == 0 && !memory->has_point)
+                st = check_chain(&c, failure);
+            memory->has_point |= st == 0;
             if (st == 0)
                 backup_origin_followed(store, NULL);
             *ret_point = c.point;
@@ -474,7 +501,7 @@ static int make_point(struct client *client, struct store *store, const char *la
              * changes since the last of those points. */
             snprintf(memory->unfit, sizeof(memory->unfit), "%s", ground.backup);
             st = 0;
-        } else if (rests ? c.too_many || c.foreign
+        } else if (rests ? c.too_many || c.foreign || c.damaged
                          : st == 0 || st == ST_NOTFOUND || st == ST_CORRUPT) {
             st = backups > 0 ? after_vain_backup(backups, backups_max, failure) : 0;
             if (st == 0)

@@ -23,7 +23,6 @@
 struct create {
     struct store *store;
     struct store_list there; /* pages that were stored before */
-    struct store_list notes; /* notes of damaged pages, which `there` omits */
     struct backup_origin origin;
     struct backup_nodes nodes;
     bool once; /* the node knows BEGIN ONCE */
@@ -89,7 +88,7 @@ static int store_rows(struct create *c, struct backup_source *source, struct fai
     return st;
 }
 
-/* Checks that all pages exist: a reused one may have been truncated or deleted by hand. */
+/* Checks that all pages exist: one may have been truncated or deleted since it was compared. */
 static int check_pages(struct store *s, const struct backup_manifest *m, struct failure *failure)
 {
     struct store_list there;
@@ -103,13 +102,6 @@ static int check_pages(struct store *s, const struct backup_manifest *m, struct 
     }
     store_list_free(&there);
     return st;
-}
-
-static void remove_notes(const struct create *c, const struct backup_manifest *m)
-{
-    for (size_t i = 0; i < m->keyspace_count; i++)
-        for (size_t n = 0; n < m->keyspaces[i].page_count; n++)
-            backup_page_mended(c->store, &c->notes, &m->keyspaces[i].pages[n]);
 }
 
 /* Only --with-users itself requires the right to read them. */
@@ -186,12 +178,9 @@ static int read_once(struct create *c, struct client *client, struct failure *fa
     struct backup_source *source = NULL;
     char previous[BACKUP_NAME_BYTES] = "";
     store_list_free(&c->there);
-    store_list_free(&c->notes);
     int st = look_origin(c, client, failure);
     if (st == 0)
         st = backup_page_list(c->store, failure, &c->there);
-    if (st == 0)
-        st = backup_page_distrust(c->store, &c->there, failure, &c->notes);
     if (st == 0)
         st = find_previous(c->store, failure, previous);
     if (st == 0)
@@ -261,14 +250,11 @@ int backup_create(struct client *client, struct store *store, struct backup_wish
         st = store_sync(store, failure);
     if (st == 0)
         backup_origin_followed(store, m.lack_count > 0 ? &c.origin : NULL);
-    if (st == 0)
-        remove_notes(&c, &m);
     made.new_bytes = c.new_bytes;
     made.read_ms = c.read_ms;
     turn_end(&turn);
     buffer_free(&c.rows);
     store_list_free(&c.there);
-    store_list_free(&c.notes);
     backup_origin_free(&c.origin);
     if (st < 0) {
         backup_manifest_free(&m);

@@ -7,14 +7,15 @@
 
 /* Owned by its thread until that is joined. */
 struct job {
-    const struct store *store;
+    struct store *store;
+    const struct store_list *there;
     struct backup_keyspace *keyspace;
     struct backup_page page;
     struct buffer rows, packed;
     struct failure failure;
     int st;
     pthread_t thread;
-    bool has_thread;
+    bool has_thread, is_stored;
 };
 
 struct backup_packer {
@@ -55,13 +56,14 @@ static void *pack(void *ctx)
     struct job *job = ctx;
     job->st = backup_page_pack(job->store, buffer_slice(&job->rows), &job->failure, &job->page,
                                &job->packed);
+    job->is_stored = job->st == 0 && backup_page_is_stored(job->store, job->there, &job->page,
+                                                           buffer_slice(&job->packed));
     return NULL;
 }
 
 static int store_oldest(struct backup_packer *p, struct failure *failure)
 {
     struct job *job = &p->jobs[p->oldest];
-    uint64_t new_bytes;
     p->oldest = (p->oldest + 1) % BACKUP_PACKER_PAGES;
     p->count--;
     join(job);
@@ -69,11 +71,11 @@ static int store_oldest(struct backup_packer *p, struct failure *failure)
         *failure = job->failure;
         return job->st;
     }
-    int st = backup_page_put(p->store, p->there, &job->page, &job->packed, failure, &new_bytes);
+    int st = job->is_stored ? 0 : backup_page_put(p->store, &job->page, &job->packed, failure);
     if (st < 0)
         return st;
     backup_manifest_add_page(job->keyspace, &job->page);
-    p->new_bytes += new_bytes;
+    p->new_bytes += job->is_stored ? 0 : job->page.stored_bytes;
     return 0;
 }
 
@@ -86,6 +88,7 @@ int backup_packer_add(struct backup_packer *p, struct backup_keyspace *k,
     struct job *job = &p->jobs[(p->oldest + p->count++) % BACKUP_PACKER_PAGES];
     struct buffer spare = job->rows; /* its memory is used again */
     job->store = p->store;
+    job->there = p->there;
     job->keyspace = k;
     job->page = *page;
     job->rows = *rows;

@@ -1,6 +1,7 @@
 /* Hashes, compresses and stores the pages of a backup. Hashing and compressing a page takes longer
  * than reading it, so threads do that for up to BACKUP_PACKER_PAGES pages while the caller reads
- * the next ones.
+ * the next ones. They also read a page that the store has already: it is reused only if it is
+ * intact. An ETag would not show that, since it says what was uploaded.
  *
  * Pages are stored and added to their keyspaces in submission order, and only inside these calls.
  * After a failure only backup_packer_free() is allowed. */

@@ -137,48 +137,6 @@ static void object_name(const char *id, char name[NAME_BYTES])
     snprintf(name, NAME_BYTES, BACKUP_PAGES "%.2s/%s", id, id);
 }
 
-static void note_name(const char *id, char name[NAME_BYTES])
-{
-    snprintf(name, NAME_BYTES, BACKUP_DAMAGED "%.64s", id);
-}
-
-int backup_page_distrust(struct store *s, struct store_list *there, struct failure *failure,
-                         struct store_list *ret_notes)
-{
-    char name[NAME_BYTES];
-    size_t kept = 0;
-    int st = store_list(s, BACKUP_DAMAGED, failure, ret_notes);
-    if (st < 0 || ret_notes->count == 0)
-        return st;
-    for (size_t i = 0; i < there->count; i++) {
-        note_name(strrchr(there->items[i].name, '/') + 1, name);
-        if (store_list_find(ret_notes, name) == NULL)
-            there->items[kept++] = there->items[i];
-    }
-    there->count = kept;
-    return 0;
-}
-
-void backup_page_mended(struct store *s, const struct store_list *notes,
-                        const struct backup_page *page)
-{
-    char name[NAME_BYTES];
-    struct failure ignored;
-    note_name(page->id, name);
-    if (store_list_find(notes, name) != NULL)
-        store_remove(s, name, &ignored);
-}
-
-bool backup_page_note_is_stale(const struct store_list *there, const char *note)
-{
-    char name[NAME_BYTES];
-    const char *id = note + strlen(BACKUP_DAMAGED);
-    if (strlen(id) != BACKUP_PAGE_ID_CHARS)
-        return false;
-    object_name(id, name);
-    return store_list_find(there, name) == NULL;
-}
-
 int backup_page_list(struct store *s, struct failure *failure, struct store_list *ret_there)
 {
     return store_list(s, BACKUP_PAGES, failure, ret_there);
@@ -193,15 +151,24 @@ int backup_page_pack(const struct store *s, struct slice rows, struct failure *f
     return st;
 }
 
-int backup_page_put(struct store *s, const struct store_list *there, const struct backup_page *page,
-                    struct buffer *packed, struct failure *failure, uint64_t *ret_new)
+bool backup_page_is_stored(struct store *s, const struct store_list *there,
+                           const struct backup_page *page, struct slice packed)
 {
+    BUFFER_AUTO struct buffer stored = {0};
+    struct failure ignored; /* the page is written again, which reports a store that fails */
     char name[NAME_BYTES];
     object_name(page->id, name);
     const struct store_object *same = store_list_find(there, name);
-    bool is_there = same != NULL && same->bytes == page->stored_bytes;
-    *ret_new = is_there ? 0 : page->stored_bytes;
-    return is_there ? 0 : store_put_later(s, name, packed, failure);
+    return same != NULL && same->bytes == packed.len &&
+           store_get(s, name, &ignored, &stored) == 0 && slice_equal(buffer_slice(&stored), packed);
+}
+
+int backup_page_put(struct store *s, const struct backup_page *page, struct buffer *packed,
+                    struct failure *failure)
+{
+    char name[NAME_BYTES];
+    object_name(page->id, name);
+    return store_put_later(s, name, packed, failure);
 }
 
 int backup_page_put_as(struct store *s, const char *name, struct slice rows,
@@ -257,11 +224,8 @@ int backup_page_get(struct store *s, const struct backup_page *page, const char 
                            keyspace, page->partition, why.text);
     if (st == 0)
         return 0;
-    char note[NAME_BYTES];
-    note_name(page->id, note);
-    bool noted = store_put(s, note, slice_str("\n"), &why) == 0;
     return failure_set(failure, ST_CORRUPT,
                        "rows of keyspace %s, partition %u, are damaged: %s is not what was "
-                       "written. %s next backup writes it again, if the rows are the same then.",
-                       keyspace, page->partition, name, noted ? "The" : "Delete that file: the");
+                       "written. The next backup writes it again, if the rows are the same then.",
+                       keyspace, page->partition, name);
 }

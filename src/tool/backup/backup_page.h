@@ -64,23 +64,16 @@ struct backup_page {
 
 /* Lists the stored pages, for the `there` argument of the functions below. */
 int backup_page_list(struct store *s, struct failure *failure, struct store_list *ret_there);
-/* Removes the pages that are noted as damaged from *there, so that they are stored again. */
-int backup_page_distrust(struct store *s, struct store_list *there, struct failure *failure,
-                         struct store_list *ret_notes);
-/* Removes the page's damage note, if `notes` has one. Call it once the page is rewritten and
- * synced. A leftover note costs only another write. */
-void backup_page_mended(struct store *s, const struct store_list *notes,
-                        const struct backup_page *page);
-/* Whether `note`, an object in BACKUP_DAMAGED, refers to a page that no longer exists. */
-bool backup_page_note_is_stale(const struct store_list *there, const char *note);
 /* Compresses the rows into *packed, which is empty before. *inout_page gets its id and size. Any
  * thread may call this. */
 int backup_page_pack(const struct store *s, struct slice rows, struct failure *failure,
                      struct backup_page *inout_page, struct buffer *packed);
-/* Stores a packed page by store_put_later(), unless it is in `there`. *ret_new: the bytes
- * written. */
-int backup_page_put(struct store *s, const struct store_list *there, const struct backup_page *page,
-                    struct buffer *packed, struct failure *failure, uint64_t *ret_new);
+/* Whether the page is in `there`, and reads back as `packed`. Any thread may call this. */
+bool backup_page_is_stored(struct store *s, const struct store_list *there,
+                           const struct backup_page *page, struct slice packed);
+/* Stores a packed page by store_put_later(). */
+int backup_page_put(struct store *s, const struct backup_page *page, struct buffer *packed,
+                    struct failure *failure);
 /* Packs and stores a page under the given name, even if it exists. */
 int backup_page_put_as(struct store *s, const char *name, struct slice rows,
                        struct failure *failure, struct backup_page *inout_page);
@@ -89,8 +82,7 @@ int backup_page_get_as(struct store *s, const char *name, const struct backup_pa
 /* Checks that the page exists and has the expected size. Does not read it. */
 int backup_page_check(const struct store_list *there, const struct backup_page *page,
                       const char *keyspace, struct failure *failure);
-/* Reads and verifies a page's rows. A failure names the partition and keyspace. A damaged page gets
- * a note in the store, if that is writable. */
+/* Reads and verifies a page's rows. A failure names the partition and keyspace. */
 int backup_page_get(struct store *s, const struct backup_page *page, const char *keyspace,
                     struct failure *failure, struct buffer *rows);
 /* Takes the first row off *rows. False at the end. */

@@ -17,7 +17,7 @@
  * changes, nor does any after a keyspace has spread. The point then holds all its rows (`wholes`).
  * If that applies to many partitions, a new backup is made first. A new backup is also made when
  * the points have grown larger than their base: `mark` makes it before the point, and `archive` in
- * the background.
+ * the background. Both also make one if their first point builds on anything damaged.
  *
  * If `prune` removes the base of a point that is being made, the point is made again on a later
  * backup. `mark` waits for a running `prune` when there is a later backup than its base; `archive`

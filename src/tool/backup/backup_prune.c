@@ -171,23 +171,6 @@ static int remove_pages(struct pruning *p, struct failure *failure)
     return st;
 }
 
-/* Removes the damage notes of pages that this or an earlier prune has deleted. */
-static int remove_notes(struct pruning *p, struct failure *failure)
-{
-    struct store_list notes = {0}, pages = {0};
-    int st = store_list(p->store, BACKUP_DAMAGED, failure, &notes);
-    if (st == 0 && notes.count > 0) /* a damaged page must not outlive its note in a crash */
-        st = store_sync(p->store, failure);
-    if (st == 0 && notes.count > 0)
-        st = backup_page_list(p->store, failure, &pages);
-    for (size_t i = 0; i < notes.count && st == 0; i++)
-        if (backup_page_note_is_stale(&pages, notes.items[i].name))
-            st = remove_object(p, notes.items[i].name, failure);
-    store_list_free(&notes);
-    store_list_free(&pages);
-    return st;
-}
-
 /* `name` is a backup's name, or starts with one and a slash. */
 static bool is_kept(const struct pruning *p, const char *name)
 {
@@ -257,8 +240,6 @@ static int prune(struct pruning *p, struct backup_keep keep, struct failure *fai
         st = store_sync(p->store, failure);
     if (st == 0)
         st = remove_pages(p, failure);
-    if (st == 0 && !p->dry_run)
-        st = remove_notes(p, failure);
     if (st == 0)
         st = remove_points(p, BACKUP_POINTS, failure);
     if (st == 0)

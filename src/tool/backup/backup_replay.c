@@ -409,6 +409,21 @@ static int verify_point(struct store *store, const struct backup_point *points, 
     return st;
 }
 
+int backup_verify_chain(struct store *store, const struct backup_point *point,
+                        struct failure *failure)
+{
+    struct replay r = {.store = store, .later.next = next};
+    struct backup_manifest base = {0};
+    int st = prepare(&r, point, failure);
+    if (st == 0)
+        st = backup_manifest_get(store, point->backup, failure, &base);
+    if (st == 0)
+        st = backup_verify_pages(store, &base, failure);
+    backup_manifest_free(&base);
+    replay_free(&r);
+    return st;
+}
+
 /* --- the restore --- */
 
 /* Returns an upper bound on the keyspace's changed rows. */

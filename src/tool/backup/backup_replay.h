@@ -15,3 +15,6 @@ int backup_restore_at(struct client *client, struct store *store, const char *at
 /* Checks that all points of the backup exist and are undamaged, and that the collections are
  * complete at the last point. */
 int backup_verify_points(struct store *store, const char *backup, struct failure *failure);
+/* Reads what a restore of the point needs: its backup, and the changes that lead to it. */
+int backup_verify_chain(struct store *store, const struct backup_point *point,
+                        struct failure *failure);

@@ -68,7 +68,6 @@ static void clear_dead(struct store *s, uint64_t store_ms)
         BACKUP_FOLDER,
         BACKUP_PARTIAL_FOLDER,
         BACKUP_PAGES,
-        BACKUP_DAMAGED,
         BACKUP_POINTS,
         BACKUP_CHANGES,
         BACKUP_VERIFIED,

@@ -132,30 +132,12 @@ static int add_rows(void *ctx, unsigned lane, const struct backup_keyspace *k,
                                        page->partition);
 }
 
-/* After a damaged page, reads all pages from keyspace `first` on. So every damaged page gets a
- * note, and the next backup reuses none of them. */
-static void find_damage(struct store *store, const struct backup_manifest *m, size_t first)
-{
-    struct failure ignored; /* only the first failure is reported */
-    int st = 0;
-    for (size_t i = first; i < m->keyspace_count && st == 0; i++) {
-        const struct backup_keyspace *k = &m->keyspaces[i];
-        struct tally tallies[BACKUP_LANES] = {0};
-        MEM_AUTO char **damage = mem_zalloc((k->page_count + 1) * sizeof(*damage));
-        st = read_pages(store, k, add_rows, tallies, damage, &ignored);
-        for (size_t n = 0; n < k->page_count; n++)
-            free(damage[n]);
-    }
-}
-
 int backup_verify_pages(struct store *store, struct backup_manifest *m, struct failure *failure)
 {
     for (size_t i = 0; i < m->keyspace_count; i++) {
         const struct backup_keyspace *k = &m->keyspaces[i];
         struct tally tallies[BACKUP_LANES] = {0};
         int st = read_pages(store, k, add_rows, tallies, NULL, failure);
-        if (st == ST_CORRUPT || st == ST_NOTFOUND)
-            find_damage(store, m, i);
         if (st < 0)
             return st;
         if (!tallies_end(tallies, k, &m->longest))

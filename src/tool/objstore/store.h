@@ -7,7 +7,6 @@
  *   points/BACKUP/POINT   the manifest of a point in time (backup/backup_points.h)
  *   changes/BACKUP/...    the rows of points in time, and their summary (backup/backup_summary.h)
  *   verified/NAME         that backup was restored and compared
- *   damaged/ID            the next backup stores that page again (backup/backup_page.h)
  *   follows/ID            that cluster may continue these backups (backup/backup_origin.h)
  *   serials/N-NAME        that backup's place in their order (backup/backup_order.h)
  *   holds/ID-NAME         that backup is being restored (backup/backup_hold.h)
@@ -30,7 +29,6 @@
 
 #define STORE_MARK        "torc-backup.json"
 #define BACKUP_PAGES      "pages/"
-#define BACKUP_DAMAGED    "damaged/" /* plus a page id: a note that the page must not be reused */
 #define BACKUP_HOLDS      "holds/"
 #define STORE_PART_ENDING ".part" /* suffix of a half-written object */
 

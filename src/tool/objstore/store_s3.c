@@ -69,43 +69,14 @@ static int s3_remove(struct store_place *p, const char *name, struct failure *fa
     return st == ST_NOTFOUND ? 0 : st;
 }
 
-/* Deletes an object that was stored wrongly, or the next backup would reuse it. */
+/* Deletes an object that was stored wrongly. */
 static int withdraw(struct store_place *p, const char *name, struct failure *failure)
 {
     struct failure why = *failure, left;
     if (s3_remove(p, name, &left) == 0)
         return why.status;
-    return failure_set(failure, why.status,
-                       "%.300s Delete %s/%s before the next backup, which would use it.", why.text,
+    return failure_set(failure, why.status, "%.300s Delete %s/%s, which is damaged.", why.text,
                        s3_where(s3_of(p)), name);
-}
-
-/* Handles an object that could not be read back. It stays, as finished backups may need it. A page
- * gets a damage note, so that the next backup stores it again. Only pages are reused unread. */
-static int distrust(struct store_place *p, const char *name, struct failure *failure)
-{
-    char note[STORE_NAME_BYTES_MAX + 1];
-    struct failure why = *failure, left;
-    struct http_answer answer = {0};
-    uint8_t md5[S3_MD5_BYTES];
-    if (strncmp(name, BACKUP_PAGES, strlen(BACKUP_PAGES)) != 0)
-        return why.status;
-    snprintf(note, sizeof(note), BACKUP_DAMAGED "%.64s", strrchr(name, '/') + 1);
-    bool known = EVP_Digest("", 0, md5, NULL, EVP_md5(), NULL) == 1;
-    const struct s3_ask ask = {.method = "PUT",
-                               .name = note,
-                               .query = "",
-                               .body = slice_str(""),
-                               .md5 = known ? md5 : NULL,
-                               .tidies = true};
-    int st = s3_call(s3_of(p), &ask, &left, &answer);
-    buffer_free(&answer.body);
-    if (st == 0)
-        return why.status;
-    return failure_set(failure, why.status,
-                       "%.250s %s/%s was stored, but not compared: run `torc backup verify` after "
-                       "the next backup, which may use it.",
-                       why.text, s3_where(s3_of(p)), name);
 }
 
 static int s3_put(struct store_place *p, const char *name, struct slice bytes, bool only_new,
@@ -138,10 +109,8 @@ static int s3_put(struct store_place *p, const char *name, struct slice bytes, b
     if (st < 0 || (known && is_md5(answer.etag, md5)))
         return st;
     st = s3_get(p, name, failure, &there);
-    if (st < 0)
-        return distrust(p, name, failure);
-    if (slice_equal(buffer_slice(&there), bytes))
-        return 0;
+    if (st < 0 || slice_equal(buffer_slice(&there), bytes))
+        return st; /* an object that can't be read back stays: finished backups may need it */
     failure_set(failure, ST_CORRUPT,
                 "%s/%s: what the store has is not what was sent (%zu bytes, not %zu). "
                 "Something on the way changes it.",

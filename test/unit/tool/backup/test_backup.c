@@ -682,29 +682,11 @@ static struct backup_page put_small(const char *object, const char *rows)
     struct backup_page page = {0};
     struct backup_keyspace k = {.name = "0", .pages = &page, .page_count = 1};
     const struct backup_manifest m = {.partitions = 1, .keyspaces = &k, .keyspace_count = 1};
-    uint64_t ignored;
     assert_int_equal(backup_page_pack(store, slice_str(rows), &why, &page, &packed), 0);
-    assert_int_equal(
-        backup_page_put(store, &(struct store_list){0}, &page, &packed, &why, &ignored), 0);
+    assert_int_equal(backup_page_put(store, &page, &packed, &why), 0);
     assert_int_equal(store_sync(store, &why), 0);
     assert_int_equal(backup_manifest_put_as(store, object, &m, &why), 0);
     return page;
-}
-
-/* A damage note is pruned together with its page, not earlier. */
-static void test_prune_notes(void **state)
-{
-    const struct backup_page pages[] = {put_small("backups/20200101T000000Z", "old"),
-                                        put_small("backups/20200102T000000Z", "new")};
-    char notes[2][80];
-    struct backup_pruned done;
-    for (unsigned i = 0; i < 2; i++) {
-        snprintf(notes[i], sizeof(notes[i]), BACKUP_DAMAGED "%.64s", pages[i].id);
-        assert_int_equal(store_touch(store, notes[i], &why), 0);
-    }
-    assert_int_equal(backup_prune(store, (struct backup_keep){.count = 1}, &why, &done), 0);
-    assert_false(has_file(notes[0]));
-    assert_true(has_file(notes[1]));
 }
 
 /* Another zstd version may rewrite a page, so its length can differ from that in older
@@ -753,7 +735,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_list_fails, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_same_pid, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_turn_lapses, open_place, close_place),
-        cmocka_unit_test_setup_teardown(test_prune_notes, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_other_length, open_place, close_place),
         cmocka_unit_test_setup_teardown(test_places, open_place, close_place),
     };
