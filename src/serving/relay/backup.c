@@ -12,7 +12,9 @@
 #include "cluster/state/cluster_setting.h"
 #include "cluster/view/cluster_backups.h"
 #include "cluster/view/cluster_look.h"
+#include "command/access/permit.h"
 #include "command/atomic/functions.h"
+#include "command/front_state.h"
 #include "command/pending.h"
 #include "node/timing.h"
 #include "relay/route_layer.h"
@@ -177,13 +179,20 @@ static void reply_settings(struct call *c, const struct cluster_view *view)
     }
 }
 
+/* The users themselves are in BACKUP USERS, which needs more rights. */
+static bool has_users(const struct users *users)
+{
+    const struct user *u = users->preset;
+    return users->count > 1 || !u->on || !u->no_password || !u->unrestricted;
+}
+
 /* An older torc would leave the libraries out. So with them "partitions" has another name, and such
  * a torc stops and says that it may be too old. */
 static void reply_head(struct call *c, const struct begin *x)
 {
     BUFFER_AUTO struct buffer payload = {0};
     struct slice libraries = functions_libraries(c->front);
-    reply_map(c, libraries.len > 0 ? 8 : 7);
+    reply_map(c, libraries.len > 0 ? 10 : 9);
     reply_text(c, "id");
     reply_int(c, (int64_t)x->id);
     reply_text(c, "moment_ms");
@@ -192,6 +201,10 @@ static void reply_head(struct call *c, const struct begin *x)
     reply_int(c, (int64_t)x->still_us);
     reply_text(c, libraries.len > 0 ? "partition_count" : "partitions");
     reply_int(c, c->node->partitions);
+    reply_text(c, "has_users");
+    reply_int(c, has_users(c->front->users));
+    reply_text(c, "needs_login");
+    reply_int(c, !permit_is_open(c->front));
     if (libraries.len > 0) {
         functions_dump(libraries, &payload);
         reply_text(c, "libraries");

@@ -29,6 +29,7 @@
 /* The commands BACKUP BEGIN, READ and END. BEGIN replies with a map of what to read, and where:
  *
  *   id | moment_ms | still_us: duration of steps 1 and 2 in the last attempt | partitions
+ *   has_users | needs_login: 0 or 1
  *   keyspaces: [name, incarnation, layer, ttl_ms, REPLICAS, READ, WRITE,
  *               and up to the last one set: PARTITIONS 1, DB, SIBLINGS, HISTORY, ATOMIC,
  *               MAXSIZE and POLICY]

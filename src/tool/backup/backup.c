@@ -11,7 +11,6 @@
 
 #include "backup/backup_choice.h"
 #include "backup/backup_create.h"
-#include "backup/backup_hold.h"
 #include "backup/backup_partial.h"
 #include "backup/backup_points.h"
 #include "backup/backup_prune.h"
@@ -36,7 +35,6 @@ struct asked {
     const char *name; /* the backup's name; NULL: the latest backup */
     bool incomplete;  /* the command finished, but left out some rows */
     bool partial;     /* the backup lacks partitions */
-    struct backup_hold *hold;
 };
 
 static void print(const struct buffer *text)
@@ -67,13 +65,14 @@ static int give_way(struct client *client, struct failure *failure)
     return 0; /* also if the priority could not be changed */
 }
 
-static int follow(struct asked *a, struct failure *failure, bool *ret_new)
+static int follow(struct asked *a, struct failure *failure)
 {
     struct backup_origin origin;
+    bool is_new;
     int st = backup_origin_get(a->client, failure, &origin);
     if (st < 0)
         return st;
-    st = backup_origin_follow(a->store, &origin, failure, ret_new);
+    st = backup_origin_follow(a->store, &origin, failure, &is_new);
     backup_origin_free(&origin);
     return st;
 }
@@ -106,10 +105,9 @@ static int create(struct asked *a, struct failure *failure)
     struct backup_manifest m;
     struct backup_made made;
     BUFFER_AUTO struct buffer text = {0};
-    bool other;
     int st = give_way(a->client, failure);
     if (st == 0 && a->args->new_cluster)
-        st = follow(a, failure, &other);
+        st = follow(a, failure);
     if (st < 0)
         return st;
     if (!a->args->partial)
@@ -287,15 +285,13 @@ static int list(struct asked *a, struct failure *failure)
 
 /* --- verify, restore --- */
 
-/* Loads the manifest of the named backup, or else of the latest complete one. With the options
- * of a restore, it holds that backup first. */
-static int choose(struct asked *a, const struct backup_restore_options *restores,
-                  struct failure *failure, char name[BACKUP_NAME_BYTES],
+/* Loads the manifest of the named backup, or else of the latest complete one. */
+static int choose(struct asked *a, struct failure *failure, char name[BACKUP_NAME_BYTES],
                   struct backup_manifest *ret_manifest)
 {
-    int st = a->name == NULL ? backup_partial_last_whole(a->store, failure, name) : 0;
-    if (st == 0 && restores != NULL)
-        a->hold = backup_hold_begin(a->store, a->name != NULL ? a->name : name, restores);
+    char partial[BACKUP_NAME_BYTES] = "";
+    int st = a->name == NULL ? backup_partial_last_whole(a->store, failure, name, partial) : 0;
+    backup_partial_tell_later(name, partial);
     if (st == 0)
         st = backup_manifest_get(a->store, a->name != NULL ? a->name : name, failure, ret_manifest);
     if (st == 0 && a->name != NULL)
@@ -341,7 +337,7 @@ static int verify(struct asked *a, struct failure *failure)
     struct backup_manifest m;
     char name[BACKUP_NAME_BYTES], mark[STORE_NAME_BYTES_MAX + 1];
     uint64_t siblings_left = 0;
-    int st = choose(a, NULL, failure, name, &m);
+    int st = choose(a, failure, name, &m);
     if (st < 0)
         return st;
     st = backup_verify_pages(a->store, &m, failure);
@@ -383,54 +379,7 @@ static int verify(struct asked *a, struct failure *failure)
     return st;
 }
 
-/* Checks that the latest backup is likely the one that the user wants to restore. */
-static int check_choice(struct asked *a, const struct backup_restore_options *options,
-                        const char *name, const struct backup_manifest *m, struct failure *failure)
-{
-    BUFFER_AUTO struct buffer text = {0};
-    struct backup_origin target;
-    char moment[UTC_BYTES];
-    int st = backup_origin_get(a->client, failure, &target);
-    if (st == 0)
-        st = backup_choice_check(a->store, name, m, &target, failure);
-    if (st < 0)
-        return st;
-    backup_origin_free(&target);
-    utc_text(m->moment_ms, moment);
-    if (backup_selection_is_all(&options->only) && !options->dry_run) {
-        buffer_printf(&text, "restoring the last backup, of %s: ", moment);
-        progress_append_number(&text, backup_manifest_rows(m));
-        buffer_append_str(&text, backup_manifest_rows(m) == 1 ? " key\n" : " keys\n");
-    } else {
-        buffer_printf(&text, "reading the last backup, of %s\n", moment);
-    }
-    if (!options->json)
-        print(&text);
-    fflush(stdout);
-    backup_choice_tell_points(a->store, name, m, backup_selection_is_all(&options->only));
-    return 0;
-}
-
-/* Lets the restored cluster continue this store's backups. Reports the restored backup as its
- * latest, so that an alert fires if no other follows. */
-static void go_on(struct asked *a, const char *name)
-{
-    struct failure why;
-    struct backup_manifest m;
-    bool other = false;
-    if (follow(a, &why, &other) < 0)
-        fprintf(
-            stderr,
-            "torc: the first backup of this cluster there needs --new-cluster, as that can't be "
-            "noted: %s\n",
-            why.text);
-    if (!other || backup_manifest_get(a->store, name, &why, &m) < 0)
-        return;
-    backup_report_made(a->client, &m);
-    backup_manifest_free(&m);
-}
-
-/* at: the user gave --at. */
+/* at: it was a point in time, or the user gave --at. */
 static void print_restored(const struct backup_restore_options *o, const struct backup_point *point,
                            bool at, const struct backup_restored *done)
 {
@@ -494,30 +443,6 @@ static void print_restored_json(const struct backup_restore_options *o,
     print(&text);
 }
 
-static int restore_backup(struct asked *a, const struct backup_restore_options *options,
-                          struct failure *failure, struct backup_point *ret_point,
-                          struct backup_restored *ret_done)
-{
-    struct backup_manifest m = {0};
-    struct backup_missing missing = {0};
-    int st = choose(a, options, failure, ret_point->backup, &m);
-    if (st < 0)
-        return st;
-    ret_point->moment_ms = m.moment_ms;
-    st = a->name == NULL ? check_choice(a, options, ret_point->backup, &m, failure) : 0;
-    if (st == 0)
-        st = backup_selection_apply(&options->only, &m, failure);
-    if (st == 0)
-        st = options->skip_damaged
-                 ? backup_skip_damaged(a->store, &m, failure, &missing)
-                 : backup_verify_pages(a->store, &m, failure); /* before any write */
-    if (st == 0)
-        st = backup_restore(a->client, a->store, &m, options, failure, ret_done);
-    ret_done->missing = missing;
-    backup_manifest_free(&m);
-    return st;
-}
-
 static int restore_with(struct asked *a, const struct backup_restore_options *options,
                         struct failure *failure)
 {
@@ -538,19 +463,26 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
         return failure_set(failure, ST_INVALID,
                            "--replace would delete keys that a damaged backup can't bring back: "
                            "use --skip-damaged with --merge.");
+    if (options->with_users && options->without_users)
+        return failure_set(failure, ST_INVALID, "give --with-users or --without-users, not both.");
     int st = backup_selection_check(&options->only, options->with_users, failure);
-    if (st == 0)
+    if (st == 0 && a->name != NULL)
+        snprintf(point.backup, sizeof(point.backup), "%s", a->name);
+    else if (st == 0)
         st = at != NULL
-                 ? backup_restore_at(a->client, a->store, at, options, failure, &point, &done)
-                 : restore_backup(a, options, failure, &point, &done);
+                 ? backup_choice_at(a->store, at, failure, &point)
+                 : backup_choice_newest(a->client, a->store, &options->only, failure, &point);
+    if (st == 0)
+        st = backup_restore_at(a->client, a->store, &point, options, failure, &done);
     if (st < 0)
         return st;
+    a->partial = done.partial;
     a->incomplete = done.missing.pages > 0 || done.damaged > 0 || done.missing.differs ||
                     done.siblings_left > 0;
     if (options->json)
         print_restored_json(options, &point, &done);
     else
-        print_restored(options, &point, at != NULL, &done);
+        print_restored(options, &point, at != NULL || point.name[0] != '\0', &done);
     if (options->only.match != NULL && done.rows + done.kept + done.expired == 0 &&
         !a->incomplete) {
         fflush(stdout);
@@ -563,8 +495,6 @@ static int restore_with(struct asked *a, const struct backup_restore_options *op
         fputs("torc: if the last backup is from after the keys were deleted, add --at with an "
               "earlier time.\n",
               stderr);
-    if (backup_selection_is_all(&options->only) && !options->dry_run)
-        go_on(a, point.backup);
     return 0;
 }
 
@@ -585,7 +515,9 @@ static int restore(struct asked *a, struct failure *failure)
         .dry_run = args->dry_run,
         .json = args->output == OUTPUT_JSON,
         .skip_damaged = args->skip_damaged,
-        .with_users = args->with_users};
+        .with_users = args->with_users,
+        .without_users = args->without_users,
+        .newest = a->name == NULL && args->at == NULL};
     struct client *session = a->client, own = *session;
     own.connection = NULL;
     own.interactive = false;
@@ -685,7 +617,6 @@ static int run(const struct args *args, struct client *client, struct failure *f
         backup_report_failed(client, verb->run == verify);
     if (st < 0 && verb->run == archive && !interrupt_pending())
         backup_report_archive_failed(client);
-    backup_hold_end(a.hold);
     store_close(a.store);
     *ret_incomplete = a.incomplete || a.partial;
     return st;

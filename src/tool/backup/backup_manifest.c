@@ -217,6 +217,8 @@ static char *manifest_text(const struct backup_manifest *m)
     json_object_set_new(all, "still_us", number(m->still_us));
     json_object_set_new(all, "partitions", number(m->partitions));
     json_object_set_new(all, "keyspaces", keyspaces);
+    json_object_set_new(all, "had_users", number(m->had_users));
+    json_object_set_new(all, "had_login", number(m->had_login));
     if (m->users.len > 0)
         json_object_set_new(all, "users", hex_json(&m->users));
     if (m->users_hash != 0)
@@ -411,6 +413,8 @@ static bool read_manifest(const json_t *all, struct backup_manifest *m)
     m->id = (int64_t)get_number(all, "id");
     m->moment_ms = get_number(all, "moment_ms");
     m->libraries_hash = get_number(all, "libraries_hash");
+    m->had_users = get_number(all, "had_users") == 1;
+    m->had_login = get_number(all, "had_login") == 1;
     m->users_hash = get_number(all, "users_hash");
     m->wants_users = get_number(all, "wants_users") == 1 || json_object_get(all, "users") != NULL;
     m->still_us = get_number(all, "still_us");

@@ -69,6 +69,8 @@ struct backup_manifest {
     unsigned partitions;
     struct backup_keyspace *keyspaces;
     size_t keyspace_count;
+    /* The server had users; it required a login. False if the server or torc was older. */
+    bool had_users, had_login;
     struct buffer users;     /* see backup/backup_users.h; empty: users were left out */
     uint64_t users_hash;     /* of a point's users; 0: it has none */
     bool wants_users;        /* --with-users was given or inherited, even if they were denied */

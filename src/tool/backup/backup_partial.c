@@ -111,7 +111,7 @@ int backup_partial_list_all(struct store *s, struct failure *failure, struct sto
 }
 
 int backup_partial_last_whole(struct store *s, struct failure *failure,
-                              char ret_name[BACKUP_NAME_BYTES])
+                              char ret_name[BACKUP_NAME_BYTES], char ret_partial[BACKUP_NAME_BYTES])
 {
     struct store_list all;
     const char *whole = NULL, *partial = NULL; /* the latest of each; partial only if newer */
@@ -125,21 +125,28 @@ int backup_partial_last_whole(struct store *s, struct failure *failure,
         else if (partial == NULL)
             partial = object + BACKUP_FOLDER_BYTES;
     }
-    if (whole != NULL)
+    if (whole != NULL) {
         snprintf(ret_name, BACKUP_NAME_BYTES, "%.*s", BACKUP_NAME_BYTES - 1, whole);
-    if (whole != NULL && partial != NULL)
-        fprintf(stderr,
-                "torc: WARNING: this is the last whole backup, %s. The later one, %s, is partial, "
-                "and is used only when its name follows the directory.\n",
-                whole, partial);
-    else if (partial != NULL)
+        snprintf(ret_partial, BACKUP_NAME_BYTES, "%.*s", BACKUP_NAME_BYTES - 1,
+                 partial != NULL ? partial : "");
+    } else if (partial != NULL) {
         st = failure_set(failure, ST_NOTFOUND,
                          "there is no whole backup. To use the last partial one, put its name "
                          "after the directory: %.40s",
                          partial);
-    else if (whole == NULL)
+    } else {
         st = failure_set(failure, ST_NOTFOUND,
                          "there are no backups: `torc backup create` makes one.");
+    }
     store_list_free(&all);
     return st;
+}
+
+void backup_partial_tell_later(const char *whole, const char *partial)
+{
+    if (partial[0] != '\0')
+        fprintf(stderr,
+                "torc: WARNING: this is the last whole backup, %s. The later one, %s, is partial, "
+                "and is used only when its name follows the directory.\n",
+                whole, partial);
 }

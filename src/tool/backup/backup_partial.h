@@ -15,6 +15,10 @@ bool backup_partial_warn(const char *name, const struct backup_manifest *m);
 
 /* Like backup_manifest_list(), but includes partial backups. */
 int backup_partial_list_all(struct store *s, struct failure *failure, struct store_list *ret_list);
-/* Finds the latest complete backup, or returns ST_NOTFOUND. Warns if a partial one is newer. */
+/* Finds the latest complete backup, or returns ST_NOTFOUND. ret_partial: the latest partial one if
+ * that is newer, or "". */
 int backup_partial_last_whole(struct store *s, struct failure *failure,
-                              char ret_name[BACKUP_NAME_BYTES]);
+                              char ret_name[BACKUP_NAME_BYTES],
+                              char ret_partial[BACKUP_NAME_BYTES]);
+/* Takes those two names, and warns on stderr if there is a partial one. */
+void backup_partial_tell_later(const char *whole, const char *partial);

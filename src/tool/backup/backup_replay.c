@@ -3,20 +3,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
+#include "backup/backup_choice.h"
 #include "backup/backup_hold.h"
-#include "backup/backup_order.h"
 #include "backup/backup_partial.h"
+#include "backup/backup_report.h"
 #include "backup/backup_trees.h"
+#include "backup/backup_users.h"
 #include "base/check.h"
 #include "base/codec.h"
 #include "base/mem.h"
 #include "base/utc.h"
 #include "client/interrupt.h"
-#include "client/moment.h"
-
-#define NUMBER_AHEAD_MS_MAX INT64_C(86400000) /* allowed lead over the local clock */
 
 struct step { /* one point of the chain from the backup to the requested point */
     struct backup_point point;
@@ -46,165 +44,6 @@ static void replay_free(struct replay *r)
     free(r->steps);
     free(r->begins);
     buffer_free(&r->rows);
-}
-
-/* --- choosing the point --- */
-
-/* Replaces *point by the last backup up to at_ms, if the point is older or unset (moment 0). The
- * archive may have stopped before that backup. */
-static int prefer_backup(struct store *store, uint64_t at_ms, struct failure *failure,
-                         struct backup_point *point)
-{
-    char oldest[BACKUP_NAME_BYTES], newest[BACKUP_NAME_BYTES];
-    struct store_list all;
-    bool found = false;
-    int st = backup_manifest_list_in(store, BACKUP_FOLDER, failure, &all);
-    if (st < 0)
-        return st;
-    backup_manifest_name(point->moment_ms, oldest);
-    backup_manifest_name(at_ms, newest);
-    for (size_t i = all.count; i > 0 && st == 0 && !found; i--) {
-        const char *name = all.items[i - 1].name + BACKUP_FOLDER_BYTES;
-        struct backup_manifest m;
-        if (strncmp(name, oldest, BACKUP_SECOND_CHARS) < 0)
-            break;
-        if (strncmp(name, newest, BACKUP_SECOND_CHARS) > 0)
-            continue;
-        st = backup_manifest_get(store, name, failure, &m);
-        if (st < 0)
-            break;
-        found = m.moment_ms <= at_ms && m.moment_ms > point->moment_ms;
-        if (found) {
-            *point = (struct backup_point){.moment_ms = m.moment_ms};
-            snprintf(point->backup, sizeof(point->backup), "%s", name);
-        }
-        backup_manifest_free(&m);
-    }
-    store_list_free(&all);
-    return st;
-}
-
-/* Rejects a digits-only date such as 20260301091400. It would parse as a Unix time years ahead, and
- * so select the latest point. */
-static int parse_at(const char *at, struct failure *failure, int64_t *ret_ms)
-{
-    struct failure ignored;
-    char text[UTC_BYTES];
-    int64_t ms;
-    if (moment_parse(slice_str(at), false, false, &ms, &ignored) < 0)
-        return failure_set(failure, ST_NOTFOUND,
-                           "no point in time has the name %.60s (`torc backup list` shows them), "
-                           "and it is not a time with a zone, such as 2027-01-31T10:00:00Z.",
-                           at);
-    bool number = strchr(at, '-') == NULL;
-    if (number && ms > (int64_t)time(NULL) * 1000 + NUMBER_AHEAD_MS_MAX) {
-        utc_text((uint64_t)ms, text);
-        return failure_set(
-            failure, ST_INVALID,
-            "no point in time has the name %.60s, and as a time since 1970 it is in "
-            "the future: %s. Write a time with its zone, such as 2027-01-31T10:00:00Z.",
-            at, text);
-    }
-    *ret_ms = ms;
-    return 0;
-}
-
-/* Replaces *point, which is the last backup, by a newer point of an earlier one. A backup with a
- * lower serial has none. A point in the future may be from a clock that was ahead, unless it
- * closely follows the one before: then it is this machine's clock that is behind. */
-static void prefer_point(const struct backup_order *order, const struct backup_point *points,
-                         size_t count, struct backup_point *point)
-{
-    const struct backup_point last = *point, *doubted = NULL;
-    uint64_t now = (uint64_t)time(NULL) * 1000;
-    uint64_t serial = backup_order_serial(order, last.backup);
-    for (const struct backup_point *p = points; p < points + count; p++) {
-        if (p->moment_ms <= point->moment_ms || strcmp(p->backup, last.backup) > 0 ||
-            backup_order_serial(order, p->backup) != serial)
-            continue;
-        if (p->moment_ms < (now > point->moment_ms ? now : point->moment_ms) + BACKUP_GAP_MS)
-            *point = *p;
-        else
-            doubted = p;
-    }
-    if (doubted != NULL)
-        fprintf(stderr,
-                "torc: WARNING: a point in time is in the future by this machine's clock, and is "
-                "not restored. If this clock is behind, restore with `--at %s`.\n",
-                doubted->name);
-}
-
-/* Finds the last point of the backup that was made last, whatever the times of others. If it has
- * none, points may have gone on after an earlier backup (backup/backup_points.h). Otherwise the
- * result is the backup itself. */
-static int find_latest(struct store *store, const struct backup_order *order,
-                       const struct backup_point *points, size_t count, struct failure *failure,
-                       struct backup_point *point)
-{
-    struct backup_manifest m;
-    char last[BACKUP_NAME_BYTES];
-    int st = backup_partial_last_whole(store, failure, last);
-    for (size_t i = 0; i < count && st == 0; i++)
-        if (strcmp(points[i].backup, last) == 0)
-            *point = points[i];
-    if (st < 0 || point->name[0] != '\0')
-        return st;
-    st = backup_manifest_get(store, last, failure, &m);
-    if (st < 0)
-        return st;
-    *point = (struct backup_point){.moment_ms = m.moment_ms};
-    memcpy(point->backup, last, sizeof(last));
-    backup_manifest_free(&m);
-    prefer_point(order, points, count, point);
-    return 0;
-}
-
-static int choose(struct store *store, const char *at, struct failure *failure,
-                  struct backup_point *ret_point)
-{
-    struct backup_point *points, point = {0};
-    const struct backup_point *found = NULL;
-    size_t count;
-    int64_t moment_ms = -1;
-    char text[UTC_BYTES];
-    struct backup_order order = {0};
-    int st = backup_points_list(store, NULL, failure, &points, &count);
-    if (st < 0)
-        return st;
-    st = backup_order_get(store, failure, &order);
-    /* The last one: a mark's name is free again once its backup is gone, before its point is. */
-    for (size_t i = 0; i < count && at[0] != '\0'; i++)
-        if ((strcmp(points[i].label, at) == 0 || strcmp(points[i].name, at) == 0) &&
-            (found == NULL || !backup_order_is_before(&order, points[i].backup, found->backup)))
-            found = &points[i];
-    if (st == 0 && found == NULL && strcmp(at, "latest") == 0)
-        st = find_latest(store, &order, points, count, failure, &point);
-    else if (st == 0 && found == NULL)
-        st = parse_at(at, failure, &moment_ms);
-    for (size_t i = 0; i < count && moment_ms >= 0; i++)
-        if (points[i].moment_ms <= (uint64_t)moment_ms &&
-            (found == NULL || points[i].moment_ms > found->moment_ms))
-            found = &points[i];
-    if (found != NULL)
-        point = *found;
-    free(points);
-    backup_order_free(&order);
-    if (st == 0 && moment_ms >= 0)
-        st = prefer_backup(store, (uint64_t)moment_ms, failure, &point);
-    if (st == 0 && point.backup[0] == '\0')
-        st = failure_set(failure, ST_NOTFOUND,
-                         "there is no point in time and no backup at or before %s: `torc backup "
-                         "list` shows them.",
-                         at);
-    if (st < 0)
-        return st;
-    if (moment_ms >= 0 && (uint64_t)moment_ms - point.moment_ms > BACKUP_GAP_MS) {
-        utc_text(point.moment_ms, text);
-        fprintf(stderr, "torc: nothing was stored between %s and the time that was asked for.\n",
-                text);
-    }
-    *ret_point = point;
-    return 0;
 }
 
 /* --- the chain of points --- */
@@ -454,6 +293,7 @@ static void build(const struct replay *r, const struct backup_manifest *base,
 {
     const struct backup_manifest *last = &r->steps[r->count - 1].m;
     m->moment_ms = last->moment_ms;
+    memcpy(m->cluster, base->cluster, sizeof(m->cluster));
     m->longest = r->longest;
     m->libraries_hash = last->libraries_hash;
     for (size_t i = 0; i < r->count && m->libraries.len == 0; i++)
@@ -482,23 +322,20 @@ static void build(const struct replay *r, const struct backup_manifest *base,
     }
 }
 
-/* Gives `m` the users of the last point that has any, or else those of the backup. */
-static void take_users(const struct replay *r, const struct backup_manifest *base,
-                       struct backup_manifest *m)
+/* Gives `m` the users of the last point that has any, or else those of the backup. Returns the time
+ * at which they were stored. */
+static uint64_t take_users(const struct replay *r, const struct backup_manifest *base,
+                           struct backup_manifest *m)
 {
-    const struct backup_manifest *last = base, *stored = base;
-    char moment[UTC_BYTES];
+    const struct backup_manifest *last = base, *stored = base, *point = &r->steps[r->count - 1].m;
     for (const struct step *s = r->steps; s < r->steps + r->count; s++) {
         stored = s->m.users.len > 0 ? &s->m : stored;
         last = s->m.users_hash != 0 && s->m.users_hash == stored->users_hash ? &s->m : last;
     }
     buffer_append_slice(&m->users, buffer_slice(&stored->users));
-    utc_text(last->moment_ms, moment);
-    if (m->users.len > 0 && last != &r->steps[r->count - 1].m)
-        fprintf(stderr,
-                "torc: WARNING: that point in time has no users, so they are restored as of %s. "
-                "Users that were deleted since, and passwords that were changed, work again.\n",
-                moment);
+    m->had_users = point->had_users || base->had_users; /* older builds' points don't say it */
+    m->had_login = point->had_login || base->had_login;
+    return last->moment_ms;
 }
 
 /* Checks that the collections are complete once all changes up to the point are applied. */
@@ -554,35 +391,84 @@ static int verify_selected(struct store *store, const struct backup_restore_opti
     return st;
 }
 
-int backup_restore_at(struct client *client, struct store *store, const char *at,
+/* Checks that the newest state is likely the one that the user wants, and says which that is. */
+static int check_newest(struct client *client, struct store *store,
+                        const struct backup_point *point, const struct backup_manifest *m,
+                        const struct backup_restore_options *options, struct failure *failure)
+{
+    struct backup_origin target;
+    char moment[UTC_BYTES];
+    int st = backup_origin_get(client, failure, &target);
+    if (st < 0)
+        return st;
+    st = backup_choice_check(store, point->backup, m, &target, failure);
+    backup_origin_free(&target);
+    utc_text(m->moment_ms, moment);
+    if (st == 0 && !options->json)
+        printf("reading the %s, of %s\n",
+               point->name[0] != '\0' ? "newest point in time" : "last backup", moment);
+    fflush(stdout);
+    return st;
+}
+
+/* Lets the restored cluster continue this store's backups. Reports the restored backup as its
+ * latest, so that an alert fires if no other follows. */
+static void go_on(struct client *client, struct store *store, const struct backup_manifest *base)
+{
+    struct backup_origin origin = {0};
+    struct failure why;
+    bool other = false;
+    if (backup_origin_get(client, &why, &origin) < 0 ||
+        backup_origin_follow(store, &origin, &why, &other) < 0)
+        fprintf(
+            stderr,
+            "torc: the first backup of this cluster there needs --new-cluster, as that can't be "
+            "noted: %s\n",
+            why.text);
+    backup_origin_free(&origin);
+    if (other)
+        backup_report_made(client, base);
+}
+
+int backup_restore_at(struct client *client, struct store *store, struct backup_point *point,
                       const struct backup_restore_options *options, struct failure *failure,
-                      struct backup_point *ret_point, struct backup_restored *ret_restored)
+                      struct backup_restored *ret_restored)
 {
     struct replay r = {.store = store, .only = options->only, .later.next = next};
-    struct backup_manifest base = {0}, m = {.later = &r.later};
+    struct backup_manifest base = {0}, built = {.later = &r.later};
     struct backup_restored restored = {0};
     struct backup_missing missing = {0};
-    int st = choose(store, at, failure, ret_point);
-    struct backup_hold *hold =
-        st == 0 ? backup_hold_begin(store, ret_point->backup, options) : NULL;
-    bool replays = st == 0 && ret_point->name[0] != '\0';
-    if (replays)
-        st = prepare(&r, ret_point, failure);
+    bool replays = point->name[0] != '\0', puts_users = false;
+    struct backup_manifest *m = replays ? &built : &base;
+    struct backup_hold *hold = backup_hold_begin(store, point->backup, options);
+    int st = replays ? prepare(&r, point, failure) : 0;
     if (st == 0)
-        st = backup_manifest_get(store, ret_point->backup, failure, &base);
+        st = backup_manifest_get(store, point->backup, failure, &base);
     if (st == 0 && replays)
-        build(&r, &base, &m);
-    if (st == 0 && replays && options->with_users)
-        take_users(&r, &base, &m);
+        build(&r, &base, m);
+    uint64_t users_ms = st == 0 && replays ? take_users(&r, &base, m) : m->moment_ms;
+    bool partial = st == 0 && backup_partial_warn(point->backup, &base);
+    if (st == 0 && options->newest)
+        st = check_newest(client, store, point, m, options, failure);
     if (st == 0)
-        st = verify_selected(store, options, &base, replays ? &m : &base, failure, &missing);
+        st = backup_users_plan(client, m, users_ms, options, failure, &puts_users);
     if (st == 0)
-        st = backup_restore(client, store, replays ? &m : &base, options, failure, &restored);
+        st = verify_selected(store, options, &base, m, failure, &missing);
+    if (st == 0)
+        st = backup_restore(client, store, m, options, failure, &restored);
+    if (st == 0 && backup_selection_is_all(&options->only) && !options->dry_run)
+        go_on(client, store, &base);
+    if (st == 0 && puts_users && options->dry_run)
+        restored.users = backup_users_count(buffer_slice(&m->users));
+    else if (st == 0 && puts_users)
+        st = backup_users_put(client, buffer_slice(&m->users), failure, &restored.users);
     restored.missing = missing;
+    restored.partial = partial;
+    point->moment_ms = m->moment_ms;
     if (st == 0)
         *ret_restored = restored;
     backup_hold_end(hold);
-    backup_manifest_free(&m);
+    backup_manifest_free(&built);
     backup_manifest_free(&base);
     replay_free(&r);
     return st;

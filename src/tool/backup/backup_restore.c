@@ -10,7 +10,6 @@
 #include "backup/backup_restore_private.h"
 #include "backup/backup_settings.h"
 #include "backup/backup_unfinished.h"
-#include "backup/backup_users.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "client/keyspaces.h"
@@ -153,14 +152,6 @@ static int write_all(struct restore *r, struct failure *failure)
     return st;
 }
 
-static unsigned count_users(const struct backup_manifest *m)
-{
-    unsigned lines = 0;
-    for (size_t i = 0; i < m->users.len; i++)
-        lines += m->users.data[i] == '\n';
-    return lines;
-}
-
 int backup_restore(struct client *client, struct store *store, const struct backup_manifest *m,
                    const struct backup_restore_options *options, struct failure *failure,
                    struct backup_restored *ret_restored)
@@ -179,11 +170,6 @@ int backup_restore(struct client *client, struct store *store, const struct back
                         .by_number = by_number,
                         .plans = plans};
     struct backup_restored counts;
-    CHECK(r.whole || !options->with_users);
-    if (options->with_users && m->users.len == 0)
-        return failure_set(failure, ST_NOTFOUND,
-                           "the backup has no users: leave out --with-users. `torc backup create "
-                           "--with-users` stores them.");
     backup_restore_begin_lanes(&r);
     int st = backup_restore_plan(&r, failure);
     if (st < 0 && options->only.replace)
@@ -205,10 +191,6 @@ int backup_restore(struct client *client, struct store *store, const struct back
     }
     for (size_t i = 0; i < m->keyspace_count && st == 0 && !options->dry_run; i++)
         counts.evicted += backup_limits_tell_evictions(client, &plans[i].load, &plans[i].kind);
-    if (options->with_users && options->dry_run)
-        counts.users = count_users(m);
-    else if (options->with_users && st == 0)
-        st = backup_users_put(client, buffer_slice(&m->users), failure, &counts.users);
     if (st == 0)
         *ret_restored = counts;
     return st;

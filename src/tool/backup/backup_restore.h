@@ -10,7 +10,8 @@
  *   4. For each keyspace, the tree nodes of collections are written (backup/backup_trees.h),
  *      then the keys. The cluster's settings follow (backup/backup_settings.h).
  *   5. The record of step 3 is removed.
- *   6. Users are written. They come last, as they may take this client's rights away.
+ *
+ * The caller then writes the users (backup/backup_replay.h).
  *
  * A restore of selected keys leaves sessions, settings, libraries, users and existing keyspaces as
  * they are.
@@ -36,7 +37,8 @@ struct backup_restore_options {
     bool dry_run;      /* prints a line for each keyspace, and changes nothing */
     bool json;         /* print only JSON on stdout */
     bool skip_damaged; /* backup_restore()'s caller has run backup_skip_damaged() */
-    bool with_users;
+    bool with_users, without_users;
+    bool newest;               /* the user has named no backup and no point */
     const struct asker *asker; /* for --replace, as in struct args */
     bool rows_only; /* for a trial: ignore modes and replicas; write siblings as one string */
 };
@@ -51,6 +53,7 @@ struct backup_restored {
     uint64_t evicted;       /* by the caches that got keys */
     uint64_t libraries;
     unsigned users;
+    bool partial; /* the backup lacks partitions */
     struct backup_missing missing;
 };
 /* The caller must verify the pages first. These errors occur before any write: ST_LIMIT if a row is

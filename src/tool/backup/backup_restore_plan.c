@@ -229,11 +229,7 @@ static int check_allowed(struct restore *r, struct failure *failure)
     utc_text(other.moment_ms, moment);
     /* Backups continue during a restore of selected keys, so a rerun may pick a newer backup. */
     if (!r->whole && other.id == backup_selection_id(&o->only, other.moment_ms))
-        return failure_set(failure, ST_EXISTS,
-                           "nothing was restored: a restore of these keys as of another moment, "
-                           "%s, has not finished. Finish it with `--at %" PRIu64
-                           "`, or give it up: `torc BACKUP REPORT DISMISSED`.",
-                           moment, other.moment_ms);
+        return backup_unfinished_refuse(&other, failure);
     if (other.id != 0 && !r->whole)
         return failure_set(
             failure, ST_EXISTS,

@@ -208,6 +208,8 @@ static int take_begin(struct backup_source *s, const struct resp_reply *reply,
     m->id = s->id = fields_int(reply, "id", 0);
     m->moment_ms = (uint64_t)fields_int(reply, "moment_ms", 0);
     m->still_us = (uint64_t)fields_int(reply, "still_us", 0);
+    m->had_users = fields_int(reply, "has_users", 0) == 1;
+    m->had_login = fields_int(reply, "needs_login", 0) == 1;
     m->partitions = s->partitions = /* the second name comes with libraries */
         (unsigned)fields_int(reply, "partitions", fields_int(reply, "partition_count", 0));
     take_libraries(m, fields_get(reply, "libraries"));

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/utc.h"
 #include "client/retry.h"
 
 #define NUMBER_BYTES 24
@@ -28,6 +29,17 @@ int backup_unfinished_get(struct client *client, struct failure *failure,
     };
     resp_reply_free(&reply);
     return 0;
+}
+
+int backup_unfinished_refuse(const struct backup_unfinished *other, struct failure *failure)
+{
+    char moment[UTC_BYTES];
+    utc_text(other->moment_ms, moment);
+    return failure_set(failure, ST_EXISTS,
+                       "nothing was restored: a restore of these keys as of another moment, %s, "
+                       "has not finished. Finish it with `--at %" PRIu64
+                       "`, or give it up: `torc BACKUP REPORT DISMISSED`.",
+                       moment, other->moment_ms);
 }
 
 int backup_unfinished_begin(struct client *client, const struct backup_selection *s,

@@ -12,6 +12,8 @@ struct backup_unfinished {
 
 int backup_unfinished_get(struct client *client, struct failure *failure,
                           struct backup_unfinished *ret_unfinished);
+/* Returns ST_EXISTS, and says how to finish `other`, which restores the same keys. */
+int backup_unfinished_refuse(const struct backup_unfinished *other, struct failure *failure);
 /* Only warns if the user lacks the right. *ret_recorded: a record was
  * made, which backup_unfinished_end() must remove. With --replace the record is required, and
  * blocks backups even if only one keyspace is selected. */

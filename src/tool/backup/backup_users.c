@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/utc.h"
 #include "client/retry.h"
 
 static int refused(const struct resp_reply *reply, struct slice what, struct failure *failure)
@@ -61,6 +62,99 @@ static bool is_open(struct slice rules)
     return slice_equal(cut(&rules, ' '), slice_str("on")) &&
            slice_equal(cut(&rules, ' '), slice_str("nopass"));
 }
+
+/* --- whether a restore writes users --- */
+
+/* Whether the list has more than `default` with its initial rules, which `reset` adds a flag to. */
+static bool has_users(struct slice users)
+{
+    return users.len > 0 &&
+           !slice_equal(users, slice_str("user default on nopass ~* &* +@all\n")) &&
+           !slice_equal(users, slice_str("user default on nopass sanitize-payload ~* &* +@all\n"));
+}
+
+/* Fails if the target serves a client that shows neither a password nor a certificate. */
+static int require_login(const struct client *client, bool can_put, struct failure *failure)
+{
+    REPLY_AUTO struct resp_reply reply = {0};
+    struct client anyone = {.address = client->address,
+                            .secure = client->secure,
+                            .protocol = 2,
+                            .timeout_ms = client->timeout_ms};
+    if (client->password != NULL && client->user == NULL)
+        return 0; /* an open server refuses that login */
+    anyone.secure.cert_file = anyone.secure.key_file = NULL;
+    anyone.secure.context = NULL;
+    int st = client_call_words(&anyone, failure, &reply, 1, (const char *[]){"PING"});
+    client_disconnect(&anyone);
+    if (st < 0) /* with certificates, it may refuse the connection */
+        return client->secure.cert_file != NULL ? 0 : st;
+    if (client_error_is(&reply, "NOAUTH") || client_error_is(&reply, "DENIED"))
+        return 0;
+    return failure_set(failure, ST_DENIED,
+                       "nothing was restored: the backup's server had users or a password, and "
+                       "anyone could use the keys here. Set a password here first, or add "
+                       "%s--without-users to accept that.",
+                       can_put ? "--with-users, or else " : "");
+}
+
+static int plan_asked(const struct backup_manifest *m, uint64_t users_ms, struct failure *failure)
+{
+    char moment[UTC_BYTES];
+    if (m->users.len == 0)
+        return failure_set(failure, ST_NOTFOUND,
+                           "the backup has no users: leave out --with-users. `torc backup create "
+                           "--with-users` stores them.");
+    utc_text(users_ms, moment);
+    if (users_ms != m->moment_ms)
+        fprintf(stderr,
+                "torc: WARNING: that point in time has no users, so they are restored as of %s. "
+                "Users that were deleted since, and passwords that were changed, work again.\n",
+                moment);
+    return 0;
+}
+
+int backup_users_plan(struct client *client, const struct backup_manifest *m, uint64_t users_ms,
+                      const struct backup_restore_options *o, struct failure *failure,
+                      bool *ret_puts)
+{
+    BUFFER_AUTO struct buffer there = {0};
+    const struct slice users = buffer_slice(&m->users);
+    bool stored = has_users(users), whole = backup_selection_is_all(&o->only);
+    bool current = stored && users_ms == m->moment_ms;
+    *ret_puts = o->with_users;
+    if (o->with_users)
+        return plan_asked(m, users_ms, failure);
+    if (o->without_users || !(stored || m->had_users || m->had_login))
+        return 0;
+    int st = backup_users_get(client, failure, &there);
+    if (st < 0 && st != ST_DENIED)
+        return st;
+    bool has_own = st == ST_DENIED || has_users(buffer_slice(&there));
+    bool by_rules = stored && !is_open(rules_of_default(users));
+    *ret_puts = whole && current && !has_own;
+    bool may_open =
+        *ret_puts ? m->had_login && !by_rules : m->had_login || by_rules || (!current && !has_own);
+    st = may_open ? require_login(client, whole && by_rules, failure) : 0;
+    if (st < 0 || *ret_puts || !whole)
+        return st;
+    if (m->had_users && !stored && !has_own)
+        fputs("torc: the backup lacks the users that its server had: create them again.\n", stderr);
+    else if (stored && !slice_equal(users, buffer_slice(&there)))
+        fputs("torc: this server's users stay as they are. --with-users restores the backup's.\n",
+              stderr);
+    return 0;
+}
+
+unsigned backup_users_count(struct slice users)
+{
+    unsigned lines = 0;
+    for (size_t i = 0; i < users.len; i++)
+        lines += users.data[i] == '\n';
+    return lines;
+}
+
+/* --- writing users --- */
 
 /* Appends only the login rules (on, off, passwords) if of_login, else only the other rules. */
 static void append_rules(struct buffer *out, struct slice rules, bool of_login)
@@ -153,5 +247,9 @@ int backup_users_put(struct client *client, struct slice users, struct failure *
     resp_reply_free(&own);
     if (st == 0)
         *ret_count = count;
+    else
+        fputs("torc: all keys are restored, but not all users. To finish, run the same command "
+              "with --with-users, and with --merge unless it has --replace.\n",
+              stderr);
     return st;
 }

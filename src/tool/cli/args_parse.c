@@ -331,6 +331,9 @@ static int apply(struct args *args, enum option_id id, const char *value, struct
     case OPTION_WITH_USERS:
         args->with_users = true;
         return 0;
+    case OPTION_WITHOUT_USERS:
+        args->without_users = true;
+        return 0;
     default:
         return apply_parsed(args, id, value, failure);
     }

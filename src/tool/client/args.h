@@ -91,7 +91,7 @@ struct args {
     const char *from, *cursor_file; /* NULL: not said */
     struct bench_options bench;
     bool merge, missing, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
-    bool replace;
+    bool replace, without_users;
     const char *key_file, *endpoint_url;
     const char *into;  /* of backup restore: a keyspace; NULL: not said */
     const char *at;    /* a point in time; NULL: not said */

@@ -23,6 +23,11 @@ def back_up(site, rng, service, count=1):
     return service.store.backups()[-1]
 
 
+def into_new(service):
+    """A new server needs no login, so a restore into it must be told to do without the users that the backup's server had."""
+    return ["--without-users"] * (len(service.server.ask("ACL", "USERS")) > 1)
+
+
 class Adds(Step):
     """A command that adds to a store. The wrong folder is the other service's store."""
 
@@ -65,7 +70,7 @@ class Create(Adds):
         if self.mistake == WRONG_SERVER:
             back_up(site, self.rng, self.service)
             self.server = site.spare().start()
-            site.must(self.server, "backup", "restore", store.path)
+            site.must(self.server, "backup", "restore", store.path, *into_new(self.service))
             back_up(site, self.rng, self.service)
         elif self.mistake == OLDER_COPY:
             back_up(site, self.rng, self.service)
@@ -217,16 +222,19 @@ class Restores(Step):
 
 
 class Restore(Restores):
-    """Into a new server. The wrong server has keys of its own."""
+    """The newest state, which is a backup or a point in time, into a new server. The wrong server has keys of its own."""
 
     name = "backup restore"
     mistakes = (RIGHTLY, REPEATED, KILLED, BESIDE, OWN_CLOCK, WRONG_SERVER)
     cuts = (("sendto", 40), ("recvfrom", 40))
 
     def prepare(self):
-        self.backup = back_up(self.site, self.rng, self.service, 2)
+        back_up(self.site, self.rng, self.service, 2)
+        if self.rng.random() < 0.5:
+            Mark(self.site, self.rng, RIGHTLY, self.service).play()
+        self.backup = self.service.store.kept[-1]
         self.target = self.rng.choice(self.site.services()).server if self.mistake == WRONG_SERVER else self.site.spare().start()
-        self.words = ["-p", self.target.port, "backup", "restore", self.service.store.path, self.backup.name]
+        self.words = ["-p", self.target.port, "backup", "restore", self.service.store.path, *into_new(self.service)]
 
     def companions(self):
         return [None, Create, Prune]

@@ -34,7 +34,7 @@ def keys_are_there(site, rng):
 
 
 def restores(site, store, words, keys, what):
-    done = site.torc("-p", site.probe.port, "backup", "restore", store.path, *words, "--replace")
+    done = site.torc("-p", site.probe.port, "backup", "restore", store.path, *words, "--replace", "--without-users")
     check(done.code == 0, "%s: %s", what, done.said)
     has_keys(site.probe, keys, what)
 

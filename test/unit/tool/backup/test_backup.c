@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "backup/backup_choice.h"
 #include "backup/backup_packer.h"
 #include "backup/backup_prune.h"
 #include "backup/backup_replay.h"
@@ -524,8 +525,9 @@ static int restore_at(const char *at)
     struct client nobody = {0}; /* unconnected: all checks precede the first write */
     struct backup_point p;
     struct backup_restored ignored;
-    return backup_restore_at(&nobody, store, at, &(struct backup_restore_options){0}, &why, &p,
-                             &ignored);
+    const struct backup_restore_options options = {0};
+    int st = backup_choice_at(store, at, &why, &p);
+    return st < 0 ? st : backup_restore_at(&nobody, store, &p, &options, &why, &ignored);
 }
 
 /* A restore needs exactly the points that lead to its target. Points are pruned with their
