@@ -1,7 +1,7 @@
 # torcd and torc on Debian 12. From the root of the tree:
 #
 #   make docker-build        (which runs: docker build -f deploy/Dockerfile -t torc .)
-#   docker run -p 7400:7400 -v torc:/var/lib/torc -e TORC_PASSWORD=... torc
+#   docker run -p 127.0.0.1:7400:7400 -v torc:/var/lib/torc -e TORC_PASSWORD=... torc
 #
 # deploy/compose.yaml (make docker-run) starts three of them as a cluster, and needs openssl in the image.
 FROM debian:12 AS build

@@ -1,10 +1,10 @@
-# A cluster of three nodes. Clients use any of the ports 7400, 7410 and 7420. Start it with `make docker-run`, or:
+# A cluster of three nodes. Clients on this machine use any of the ports 7400, 7410 and 7420. Start it with `make docker-run`, or:
 #
 #   export TORC_PASSWORD=... TORC_CLUSTER_SECRET=...     (16 bytes or more)
 #   docker compose -f deploy/compose.yaml up --build --detach
 #   docker compose -f deploy/compose.yaml exec n1 torc status
 #
-# The status page is at https://localhost:7402/ (also 7412 and 7422), for this machine only. Accept its
+# The status page is at https://localhost:7402/ (also 7412 and 7422). Accept its
 # self-signed certificate, and log in as "default" with TORC_PASSWORD.
 #
 # This cluster does not survive the loss of its machine. In production, give each node its own.
@@ -46,17 +46,17 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
-    ports: ["7400:7400", "127.0.0.1:7402:7402"]
+    ports: ["127.0.0.1:7400:7400", "127.0.0.1:7402:7402"]
     volumes: ["n1:/var/lib/torc"]
     environment: {<<: *environment, TORC_NODE_ID: n1, TORC_ADVERTISE_HOST: n1, TORC_ZONE: a}
   n2:
     <<: *node
-    ports: ["7410:7400", "127.0.0.1:7412:7402"]
+    ports: ["127.0.0.1:7410:7400", "127.0.0.1:7412:7402"]
     volumes: ["n2:/var/lib/torc"]
     environment: {<<: *environment, TORC_NODE_ID: n2, TORC_ADVERTISE_HOST: n2, TORC_ZONE: b}
   n3:
     <<: *node
-    ports: ["7420:7400", "127.0.0.1:7422:7402"]
+    ports: ["127.0.0.1:7420:7400", "127.0.0.1:7422:7402"]
     volumes: ["n3:/var/lib/torc"]
     environment: {<<: *environment, TORC_NODE_ID: n3, TORC_ADVERTISE_HOST: n3, TORC_ZONE: c}
 
