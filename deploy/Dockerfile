@@ -12,6 +12,7 @@ WORKDIR /src
 RUN make package
 
 # What the package installs, where it does; only the account's number is settled, as volumes keep it. libcurl is for backups in S3.
+# The image's settings file holds no password, and must be readable under any --user.
 # The slim image tells dpkg to leave out /usr/share/doc, hence --path-include.
 FROM debian:12-slim
 COPY --from=build /src/build/release/package/torc_*.deb /tmp/
@@ -19,6 +20,7 @@ RUN useradd --system --uid 999 --home-dir /var/lib/torc --create-home --shell /u
     && apt-get -q update \
     && DEBIAN_FRONTEND=noninteractive apt-get -q -y --no-install-recommends install systemd-standalone-sysusers \
         ca-certificates libcurl4 openssl /tmp/torc_*.deb -o 'DPkg::Options::=--path-include=/usr/share/doc/torc/licenses*' \
+    && chmod 644 /etc/torc/torc.conf \
     && rm -rf /var/lib/apt/lists/* /tmp/torc_*.deb
 USER torc
 WORKDIR /var/lib/torc

@@ -1,5 +1,5 @@
 # `cmake --install`: FHS paths under the prefix, all of them below DESTDIR when it is set.
-# Configuration goes to /etc for the usual prefixes, and one that is there already is left alone.
+# Configuration goes to /etc for the usual prefixes, and one that is there already keeps its contents.
 include(GNUInstallDirs)
 
 foreach(program torcd torc)
@@ -64,7 +64,17 @@ install(CODE [[
 
   set(conf "$ENV{DESTDIR}${CMAKE_INSTALL_FULL_SYSCONFDIR}/torc/torc.conf")
   if(EXISTS "${conf}")
-    message(STATUS "Left as it is: ${conf}")
+    message(STATUS "Keeping the settings in: ${conf}")
   else()
-    file(INSTALL "${deploy}/torc.conf" DESTINATION "${CMAKE_INSTALL_FULL_SYSCONFDIR}/torc")
+    file(INSTALL "${deploy}/torc.conf" DESTINATION "${CMAKE_INSTALL_FULL_SYSCONFDIR}/torc" PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ)
+  endif()
+  # The file holds the password. It goes to the service's group, as in debian/torc.postinst.
+  if("$ENV{DESTDIR}" STREQUAL "")
+    execute_process(COMMAND find -H "${conf}" "(" -gid 0 -o -perm -o=r ")" OUTPUT_VARIABLE found)
+    if(found)
+      execute_process(COMMAND sh -c "chgrp torc \"$0\" && chmod g=r,o= \"$0\"" "${conf}" RESULT_VARIABLE status ERROR_QUIET)
+      if(NOT status EQUAL 0)
+        message(STATUS "For the service, run as root: systemd-sysusers && chgrp torc ${conf} && chmod 640 ${conf}")
+      endif()
+    endif()
   endif()]])
