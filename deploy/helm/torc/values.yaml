@@ -53,7 +53,8 @@ backup:
   trialSize: 50Gi # the volume of Sunday's test restore, which needs space for all keys
   memory: "" # of each pod; default: 2Gi to back up, 1Gi to archive or restore
   existingSecret: "" # with the keys of S3; default: NAME-backup, which may be missing if `to` is set
-  keySecret: "" # with the encryption key in `key`; default: NAME-backup-key, and no encryption if that is missing
+  keySecret: "" # required: a secret with the encryption key in `key`; backups fail while it is missing
+  unencrypted: false # true: instead of keySecret. Such backups hold no users
   serviceAccountName: "" # an existing account; its role can replace the keys of S3
 
 # Only while you recover from lost volumes: see the manual.

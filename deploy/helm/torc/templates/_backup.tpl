@@ -23,9 +23,8 @@ containers:
       - sh
       - -c
       - |
-        set -eu -- "$BACKUP_TO"
+        set -eu -- "$BACKUP_TO" ${BACKUP_KEY_FILE:+--key-file "$BACKUP_KEY_FILE"}
         export TORC_PASSWORD="${TORC_PASSWORD-$PASSWORD}"
-        if [ -e /etc/torc/backup/key ]; then set -- "$@" --key-file /etc/torc/backup/key; fi
         if [ -e /etc/torc/tls/ca.crt ]; then export TORC_CACERT=/etc/torc/tls/ca.crt; fi
         {{- join "\n" .script | nindent 8 }}
     env:
@@ -34,6 +33,10 @@ containers:
       {{- with $values.backup.to }}
       - name: BACKUP_TO
         value: {{ include "torc.settingValue" . }}
+      {{- end }}
+      {{- if $values.backup.keySecret }}
+      - name: BACKUP_KEY_FILE
+        value: /etc/torc/backup/key
       {{- end }}
       {{- range $variable, $value := $values.backup.env }}
       - name: {{ quote $variable }}
@@ -58,14 +61,17 @@ containers:
       limits:
         cpu: "2"
         memory: {{ $values.backup.memory | default .memory }}
+    {{- if or .trial $values.backup.keySecret $values.tls.enabled }}
     volumeMounts:
       {{- if .trial }}
       - name: trial
         mountPath: /tmp
       {{- end }}
+      {{- if $values.backup.keySecret }}
       - name: key
         mountPath: /etc/torc/backup
         readOnly: true
+      {{- end }}
       {{- if $values.tls.enabled }}
       - name: tls
         mountPath: /etc/torc/tls
@@ -86,19 +92,14 @@ volumes:
             requests:
               storage: {{ $values.backup.trialSize }}
   {{- end }}
+  {{- with $values.backup.keySecret }}
+  # Without the key torc fails, and reports that to the cluster. A pod that waited for its secret would report nothing.
   - name: key
     secret:
-      {{- with $values.backup.keySecret }}
-      {{- /* A mistake in a named secret must stop the pod, or its backups would be unencrypted. */}}
       secretName: {{ quote . }}
-      items:
-        - key: key
-          path: key
-      {{- else }}
-      secretName: {{ $name }}-backup-key
       optional: true
-      {{- end }}
       defaultMode: 0440
+  {{- end }}
   {{- if $values.tls.enabled }}
   - name: tls
     secret:
@@ -108,4 +109,5 @@ volumes:
         - key: ca.crt
           path: ca.crt
   {{- end }}
+{{- end }}
 {{- end -}}

@@ -92,7 +92,7 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
 {{- end -}}
 {{- end -}}
 {{- if has (get .Values.settings "tls-auth-clients" | toString | lower) (list "yes" "true") -}}
-{{- fail "settings.tls-auth-clients can't be yes: use optional, since the preStop hook and the backup pods have no client certificate" -}}
+{{- fail "settings.tls-auth-clients can't be yes: use optional, since `torc` in the pods has no client certificate" -}}
 {{- end -}}
 {{- if hasKey .Values.podLabels "app.kubernetes.io/name" -}}
 {{- fail "podLabels can't have app.kubernetes.io/name: the chart selects its pods by that label" -}}
@@ -105,7 +105,7 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
 {{- include "torc.checkSchedule" .Values.backup.schedule -}}
 {{- $dependent := dict
   "tls" (list "required" "existingSecret")
-  "backup" (list "archive" "to" "env" "memory" "existingSecret" "keySecret" "serviceAccountName")
+  "backup" (list "archive" "to" "env" "memory" "existingSecret" "keySecret" "unencrypted" "serviceAccountName")
 -}}
 {{- range $part, $names := $dependent -}}
 {{- range $names -}}
@@ -113,6 +113,9 @@ Helm would print a large number as 1e+09, but toJson prints its digits.
 {{- fail (printf "%s.%s needs %s.enabled" $part . $part) -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+{{- if and .Values.backup.enabled (eq (empty .Values.backup.keySecret) (empty .Values.backup.unencrypted)) -}}
+{{- fail "backups need either backup.keySecret, the name of a secret with the encryption key in `key`, or backup.unencrypted=true" -}}
 {{- end -}}
 {{- if contains "/charts/" .Template.BasePath -}}
 {{- include "torc.checkNulls" .Values -}}

@@ -1,6 +1,6 @@
 {{- if .Values.backup.enabled -}}
 {{- $name := include "torc.name" . -}}
-# Each night a backup; on Sundays it is restored for a trial, which takes as much room as all keys.
+# Each night a backup, which is verified before older ones are removed. On Sundays that includes a test restore, which needs room for all keys.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -22,12 +22,12 @@ spec:
             `trap 'kill $! && wait; exit 143' TERM`
             `run() { "$@" & wait $!; }`
             `run torc backup create "$@"`
+            `if [ "$(date +%u)" = 7 ]; then run torc backup verify "$@" --restore; else run torc backup verify "$@"; fi`
             (printf `run torc backup prune "$@" --keep %s` .Values.backup.keep)
-            `if [ "$(date +%u)" = 7 ]; then run torc backup verify "$@" --restore; fi`
           }}
           {{- include "torc.backupPod" (dict "root" . "script" $script "memory" "2Gi" "trial" true) | nindent 10 }}
 ---
-# Never by itself, but by `kubectl create job restore --from=cronjob/{{ $name }}-restore`: AT is a point in time.
+# Never by itself, but by `kubectl create job restore --from=cronjob/{{ $name }}-restore`. It restores the newest state, or that of the time AT.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
