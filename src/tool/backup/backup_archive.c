@@ -486,7 +486,8 @@ static int make_point(struct client *client, struct store *store, const char *la
             st = make(&c, client, &ground, label, failure);
             if (st == 0)
                 st = confirm(&c, aside == NULL, failure);
-            if (st == 0 && backups == 0 && !memory->has_point)
+            bool is_fresh = backups > 0 && strcmp(ground.backup, ground.newest) == 0;
+            if (st == 0 && !is_fresh && !memory->has_point)
                 st = check_chain(&c, failure);
             memory->has_point |= st == 0;
             if (st == 0)
