@@ -39,14 +39,15 @@ spec:
             - sh
             - -c
             - |
-              set -eu -- "$BACKUP_TO"
+              set -eu -- "$BACKUP_TO" ${BACKUP_KEY_FILE:+--key-file "$BACKUP_KEY_FILE"}
               export TORC_PASSWORD="${TORC_PASSWORD-$PASSWORD}"
-              if [ -e /etc/torc/backup/key ]; then set -- "$@" --key-file /etc/torc/backup/key; fi
               if [ -e /etc/torc/tls/ca.crt ]; then export TORC_CACERT=/etc/torc/tls/ca.crt; fi
               exec torc backup archive "$@"
           env:
             - name: TORC_SERVER
               value: torc
+            - name: BACKUP_KEY_FILE
+              value: /etc/torc/backup/key
             - name: PASSWORD
               valueFrom:
                 secretKeyRef:
@@ -71,9 +72,10 @@ spec:
               mountPath: /etc/torc/tls
               readOnly: true
       volumes:
+        # Without the key torc fails, and reports that to the cluster. A pod that waited for its secret would report nothing.
         - name: key
           secret:
-            secretName: torc-backup-key
+            secretName: "torc-backup-key"
             optional: true
             defaultMode: 0440
         - name: tls

@@ -1,5 +1,5 @@
 # Written by tools/generate-manifests from deploy/helm/torc.
-# Each night a backup; on Sundays it is restored for a trial, which takes as much room as all keys.
+# Each night a backup, which is verified before older ones are removed. On Sundays that includes a test restore, which needs room for all keys.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -38,19 +38,20 @@ spec:
                 - sh
                 - -c
                 - |
-                  set -eu -- "$BACKUP_TO"
+                  set -eu -- "$BACKUP_TO" ${BACKUP_KEY_FILE:+--key-file "$BACKUP_KEY_FILE"}
                   export TORC_PASSWORD="${TORC_PASSWORD-$PASSWORD}"
-                  if [ -e /etc/torc/backup/key ]; then set -- "$@" --key-file /etc/torc/backup/key; fi
                   if [ -e /etc/torc/tls/ca.crt ]; then export TORC_CACERT=/etc/torc/tls/ca.crt; fi
                   # Kubernetes signals only this shell. torc needs SIGTERM to remove its lock.
                   trap 'kill $! && wait; exit 143' TERM
                   run() { "$@" & wait $!; }
                   run torc backup create "$@"
+                  if [ "$(date +%u)" = 7 ]; then run torc backup verify "$@" --restore; else run torc backup verify "$@"; fi
                   run torc backup prune "$@" --keep 14d
-                  if [ "$(date +%u)" = 7 ]; then run torc backup verify "$@" --restore; fi
               env:
                 - name: TORC_SERVER
                   value: torc
+                - name: BACKUP_KEY_FILE
+                  value: /etc/torc/backup/key
                 - name: PASSWORD
                   valueFrom:
                     secretKeyRef:
@@ -86,9 +87,10 @@ spec:
                     resources:
                       requests:
                         storage: 50Gi
+            # Without the key torc fails, and reports that to the cluster. A pod that waited for its secret would report nothing.
             - name: key
               secret:
-                secretName: torc-backup-key
+                secretName: "torc-backup-key"
                 optional: true
                 defaultMode: 0440
             - name: tls
@@ -99,7 +101,7 @@ spec:
                   - key: ca.crt
                     path: ca.crt
 ---
-# Never by itself, but by `kubectl create job restore --from=cronjob/torc-restore`: AT is a point in time.
+# Never by itself, but by `kubectl create job restore --from=cronjob/torc-restore`. It restores the newest state, or that of the time AT.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -137,14 +139,15 @@ spec:
                 - sh
                 - -c
                 - |
-                  set -eu -- "$BACKUP_TO"
+                  set -eu -- "$BACKUP_TO" ${BACKUP_KEY_FILE:+--key-file "$BACKUP_KEY_FILE"}
                   export TORC_PASSWORD="${TORC_PASSWORD-$PASSWORD}"
-                  if [ -e /etc/torc/backup/key ]; then set -- "$@" --key-file /etc/torc/backup/key; fi
                   if [ -e /etc/torc/tls/ca.crt ]; then export TORC_CACERT=/etc/torc/tls/ca.crt; fi
                   exec torc backup restore "$@" ${AT:+--at "$AT"} ${WITH_USERS:+--with-users}
               env:
                 - name: TORC_SERVER
                   value: torc
+                - name: BACKUP_KEY_FILE
+                  value: /etc/torc/backup/key
                 - name: PASSWORD
                   valueFrom:
                     secretKeyRef:
@@ -169,9 +172,10 @@ spec:
                   mountPath: /etc/torc/tls
                   readOnly: true
           volumes:
+            # Without the key torc fails, and reports that to the cluster. A pod that waited for its secret would report nothing.
             - name: key
               secret:
-                secretName: torc-backup-key
+                secretName: "torc-backup-key"
                 optional: true
                 defaultMode: 0440
             - name: tls

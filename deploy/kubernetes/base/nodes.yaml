@@ -122,11 +122,16 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # Waits until the others can do without this node.
+                # Waits until the others can do without this node, or it is no member. The node shows its status to its own pod without a login.
                 command:
-                  - sh
+                  - bash
                   - -c
-                  - for i in $(seq 120); do torc cluster safe-to-stop && break; sleep 1; done
+                  - |
+                    status() { exec 3<>/dev/tcp/127.0.0.1/7402 && printf 'GET /status.json HTTP/1.0\r\n\r\n' >&3 && cat <&3; }
+                    for i in $(seq 120); do
+                      status | grep -Eq '"self":("[^"]+").*"may_fail":\[[^]]*\1|"self":"\?"|"cluster":null' && echo OK && break
+                      sleep 1
+                    done
           # The node sizes its threads, tables and caches by the limits.
           resources:
             limits:

@@ -291,7 +291,8 @@ static int choose(struct asked *a, struct failure *failure, char name[BACKUP_NAM
 {
     char partial[BACKUP_NAME_BYTES] = "";
     int st = a->name == NULL ? backup_partial_last_whole(a->store, failure, name, partial) : 0;
-    backup_partial_tell_later(name, partial);
+    if (st == 0 && a->name == NULL)
+        backup_partial_tell_later(name, partial);
     if (st == 0)
         st = backup_manifest_get(a->store, a->name != NULL ? a->name : name, failure, ret_manifest);
     if (st == 0 && a->name != NULL)
