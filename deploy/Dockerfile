@@ -1,7 +1,7 @@
 # torcd and torc on Debian 12. From the root of the tree:
 #
 #   make docker-build        (which runs: docker build -f deploy/Dockerfile -t torc .)
-#   docker run -p 7400:7400 -v torc:/var/lib/torc -e TORC_PASSWORD=... torc
+#   docker run -p 127.0.0.1:7400:7400 -v torc:/var/lib/torc -e TORC_PASSWORD=... torc
 #
 # deploy/compose.yaml (make docker-run) starts three of them as a cluster, and needs openssl in the image.
 FROM debian:12 AS build
@@ -12,6 +12,7 @@ WORKDIR /src
 RUN make package
 
 # What the package installs, where it does; only the account's number is settled, as volumes keep it. libcurl is for backups in S3.
+# The image's settings file holds no password, and must be readable under any --user.
 # The slim image tells dpkg to leave out /usr/share/doc, hence --path-include.
 FROM debian:12-slim
 COPY --from=build /src/build/release/package/torc_*.deb /tmp/
@@ -19,6 +20,7 @@ RUN useradd --system --uid 999 --home-dir /var/lib/torc --create-home --shell /u
     && apt-get -q update \
     && DEBIAN_FRONTEND=noninteractive apt-get -q -y --no-install-recommends install systemd-standalone-sysusers \
         ca-certificates libcurl4 openssl /tmp/torc_*.deb -o 'DPkg::Options::=--path-include=/usr/share/doc/torc/licenses*' \
+    && chmod 644 /etc/torc/torc.conf \
     && rm -rf /var/lib/apt/lists/* /tmp/torc_*.deb
 USER torc
 WORKDIR /var/lib/torc

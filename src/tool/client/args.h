@@ -91,14 +91,13 @@ struct args {
     const char *from, *cursor_file; /* NULL: not said */
     struct bench_options bench;
     bool merge, missing, restore, skip_damaged, with_users, new_cluster, partial; /* of backup */
-    bool replace;
+    bool replace, without_users;
     const char *key_file, *endpoint_url;
     const char *into;  /* of backup restore: a keyspace; NULL: not said */
     const char *at;    /* a point in time; NULL: not said */
     uint64_t every_ms; /* 0: not said */
     unsigned keep;     /* backups; 0: not said, or as a time */
     uint64_t keep_ms;
-    bool keep_capital_m;       /* that time was written like 6M */
     const char *revision;      /* of etcd init; NULL: not said */
     const char *dir;           /* of certs create; NULL: not said */
     int days;                  /* 0: not said */
