@@ -14,8 +14,9 @@
 #include "host/defaults.h"
 #include "host/log_file.h"
 
-#define IMPORTING_FILE "torc.importing" /* the printed commands keep it until the import is whole \
-                                         */
+#define IMPORTING_FILE                                                         \
+    "torc.importing" /* the printed commands keep it until the import is whole \
+                      */
 
 static bool is_member(const struct settings *s)
 {

@@ -363,7 +363,7 @@ static int check_chain(struct making *c, struct failure *failure)
     char object[BACKUP_OBJECT_BYTES];
     struct failure why;
     int st = backup_verify_chain(c->store, &c->point, &why);
-    c->damaged = st == ST_CORRUPT || st == ST_NOTFOUND || st == ST_IO;
+    c->damaged = st == ST_CORRUPT || st == ST_NOTFOUND;
     backup_point_object(&c->point, object);
     c->store_failed = st < 0;
     if (!c->damaged)

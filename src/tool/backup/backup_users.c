@@ -123,8 +123,11 @@ int backup_users_plan(struct client *client, const struct backup_manifest *m, ui
     bool stored = has_users(users), whole = backup_selection_is_all(&o->only);
     bool current = stored && users_ms == m->moment_ms;
     *ret_puts = o->with_users;
-    if (o->with_users)
-        return plan_asked(m, users_ms, failure);
+    if (o->with_users) {
+        int st = plan_asked(m, users_ms, failure);
+        bool opens = st == 0 && m->had_login && is_open(rules_of_default(users));
+        return opens ? require_login(client, false, failure) : st;
+    }
     if (o->without_users || !(stored || m->had_users || m->had_login))
         return 0;
     int st = backup_users_get(client, failure, &there);

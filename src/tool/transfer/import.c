@@ -568,6 +568,13 @@ static void append_left_out(const struct import *im, struct buffer *text)
                                 "old: import the snapshot of their owner after this one\n");
 }
 
+/* Whether something is left out that only --partial accepts. */
+static bool is_partial(const struct import *im)
+{
+    return im->state.overwritten > 0 || im->libraries.forbidden ||
+           (im->snapshot != NULL && im->snapshot->slot_imports > 0);
+}
+
 static void print_summary(struct import *im, int status)
 {
     uint64_t stored = im->state.stored - im->resumed;
@@ -579,8 +586,8 @@ static void print_summary(struct import *im, int status)
             print_buffer(stderr, &text);
         printf("{\"complete\":%s,\"stored\":%" PRIu64 ",\"failed\":%" PRIu64
                ",\"seconds\":%.3f,\"expired\":%" PRIu64 ",\"overwritten\":%" PRIu64 "}\n",
-               status == 0 ? "true" : "false", stored, im->state.failed, seconds, im->expired,
-               im->state.overwritten);
+               status == 0 && (im->args->partial || !is_partial(im)) ? "true" : "false", stored,
+               im->state.failed, seconds, im->expired, im->state.overwritten);
         return;
     }
     buffer_append_str(&text, im->args->dry_run ? "would store " : "stored ");
@@ -633,7 +640,7 @@ static int finish(struct import *im, int status, const struct failure *failure)
     print_summary(im, status);
     if (status < 0)
         return status == ST_AGAIN ? CLI_INTERRUPTED : CLI_ERROR;
-    if (im->args->partial || (im->state.overwritten == 0 && !im->libraries.forbidden))
+    if (im->args->partial || !is_partial(im))
         return im->state.failed > 0 || im->libraries.failed ? CLI_ERROR : CLI_OK;
     fflush(stdout);
     fprintf(stderr, "torc: the import is incomplete. --partial accepts that.%s\n",

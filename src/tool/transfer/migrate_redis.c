@@ -304,13 +304,14 @@ int migrate_redis_run(const struct args *args, struct client *target)
         failure_print(&failure);
     if (st < 0 && m.has_parts && !args->dry_run)
         fputs("torc: the collections that were under way may be incomplete: copy again.\n", stderr);
+    bool is_partial = st == 0 && !args->partial &&
+                      (m.skipped > 0 || m.source->slots_missing > 0 || m.libraries.forbidden);
     if (st == 0 || m.counts.keys > 0)
-        print_summary(&m, st == 0);
+        print_summary(&m, st == 0 && !is_partial);
     if (st == 0 && args->match == NULL)
         left_behind_tell(&m.source->client, target);
     bool failed = m.failed > 0 || m.libraries.failed;
-    if (st == 0 && !args->partial &&
-        (m.skipped > 0 || m.source->slots_missing > 0 || m.libraries.forbidden)) {
+    if (is_partial) {
         fflush(stdout);
         fputs("torc: the copy is incomplete. --partial accepts that.\n", stderr);
         failed = true;
