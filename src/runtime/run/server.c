@@ -444,12 +444,12 @@ int server_start(struct settings *settings, bool is_backup, const char *no_io_ur
     abandoned_heartbeat(server->fronts, os_mono_us()); /* a pause may begin before the first tick */
     for (unsigned i = 0; i < server->shared.count; i++)
         shard_thread_go_live(server->shared.threads[i]);
-    if (server->shared.peers != NULL)
-        peers_accept(server->shared.peers);
     server_cluster_tick(server);
     __atomic_store_n(&server->shared.node->saved_writes, node_writes(server->shared.node),
                      __ATOMIC_RELAXED); /* none but replayed ones */
     __atomic_store_n(&server->shared.node->loading, false, __ATOMIC_RELEASE);
+    if (server->shared.peers != NULL) /* only now, as a loading node drops forwarded requests */
+        peers_accept(server->shared.peers);
     banner(server);
     notify_manager("READY=1");
     *ret_server = server;
