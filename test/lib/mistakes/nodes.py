@@ -1,5 +1,6 @@
 """Starts, stops, and changes of the cluster's members."""
 
+import os
 import signal
 import time
 
@@ -294,6 +295,8 @@ class PowerCut(Step):
         """A paused server can't notice that its disk is gone."""
         for server in servers:
             server.send(signal.SIGSTOP)
+        for server in servers:  # the signal takes milliseconds to reach all threads
+            os.waitid(os.P_PID, server.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         self.site.script.append("xfs_io -x -c shutdown %s  # and mount it again" % disk.path)
         disk.cut()
         for server in servers:
