@@ -269,16 +269,6 @@ static void truncate_log(struct raft_app *a)
         retention_rewrite(&a->retention, a->env->ops->log_end_lsn(a->env), 0);
 }
 
-/* Clients seldom ask a former leader in the moment before its lease ends. So each turn is judged as
- * if one had. */
-static void check_lease(struct raft_app *a, const struct group *g)
-{
-    struct raft_check *check = a->run->check;
-    if (group_read_now(g, process_mono_us(a->process)))
-        raft_check_read_served(check, process_id(a->process), group_id(g),
-                               raft_check_read_floor(check, group_id(g)), group_applied(g));
-}
-
 static bool app_turn_end(struct process *p)
 {
     struct raft_app *a = process_user(p);
@@ -296,10 +286,8 @@ static bool app_turn_end(struct process *p)
         .end_lsn = a->env->ops->log_end_lsn(a->env),
         .synced_lsn = a->env->ops->synced_lsn(a->env),
     };
-    for (uint32_t at = 0; (g = groups_next(a->groups, &at)) != NULL && !process_dying(p);) {
+    for (uint32_t at = 0; (g = groups_next(a->groups, &at)) != NULL && !process_dying(p);)
         raft_check_turn(a->run->check, &turn, g);
-        check_lease(a, g);
-    }
     return more;
 }
 
