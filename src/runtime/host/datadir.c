@@ -468,8 +468,11 @@ static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
         .policy = policy,
     };
     struct stat info; /* earlier releases let all accounts read it */
-    if (stat(path, &info) == 0 && (info.st_mode & S_IRWXO) != 0)
-        (void)chmod(path, info.st_mode & ~(mode_t)S_IRWXO);
+    if (stat(path, &info) == 0 && (info.st_mode & S_IRWXO) != 0 &&
+        chmod(path, info.st_mode & ~(mode_t)S_IRWXO) < 0)
+        log_event(LOG_WARNING, "data_not_private",
+                  "path=%s error=%s text=all accounts can read it: run chmod o= as its owner", path,
+                  status_text(status_from_errno(errno)));
     int st = cold_tier_open(&options, reason, sizeof(reason), &dir->tier);
     if (st == 0 && (st = disk_posix_open(path, false, &dir->tier_disk)) < 0)
         snprintf(reason, sizeof(reason), "%s", status_text(st));

@@ -14,9 +14,8 @@
 #include "host/defaults.h"
 #include "host/log_file.h"
 
-#define IMPORTING_FILE                                                         \
-    "torc.importing" /* the printed commands keep it until the import is whole \
-                      */
+/* The printed commands keep this file until the import is whole. */
+#define IMPORTING_FILE "torc.importing"
 
 static bool is_member(const struct settings *s)
 {
@@ -55,12 +54,14 @@ void from_redis_choose_persistence(struct settings *s)
 /* --- Redis' files --- */
 
 struct found {
-    char dump[PATH_MAX], log[PATH_MAX]; /* "": none */
+    char dump[PATH_MAX], log[PATH_MAX], unlisted[PATH_MAX]; /* "": none */
 };
 
 static void look_in(const char *folder, const char *dump_pattern, struct found *found)
 {
     DIR *dir = opendir(folder);
+    if (dir == NULL && errno != ENOENT && errno != ENOTDIR)
+        snprintf(found->unlisted, PATH_MAX, "%s (%s)", folder, strerror(errno));
     for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
         struct slice name = slice_str(entry->d_name);
         bool is_log = strcmp(entry->d_name, "appendonlydir") == 0 ||
@@ -130,6 +131,12 @@ bool from_redis_refuses(const struct settings *s)
     MEM_AUTO char *folder = mem_strdup(named != NULL ? named : "");
     if (named != NULL)
         look_in(dirname(folder), "", &found);
+    if (found.unlisted[0] != '\0') {
+        log_file_tell("torcd: can't see whether Redis has left its keys in %s. Let this account "
+                      "read that folder. To start without those keys, add --ignore-redis-files",
+                      found.unlisted);
+        return true;
+    }
     if (named != NULL && access(named, F_OK) == 0)
         snprintf(found.dump, sizeof(found.dump), "%s", named);
     else

@@ -225,7 +225,8 @@ static int store_epoch(struct tier *tier, uint64_t epoch)
     return tier->ops->put_meta(tier, slice_str(META_USERS_EPOCH), slice_make(bytes, sizeof(bytes)));
 }
 
-/* Any thread. Calls may arrive out of order: the highest version wins. */
+/* Any thread. Calls may arrive out of order: the highest version wins. A call that failed may be
+ * repeated. */
 int server_users_store(void *ctx, uint64_t version, struct slice users)
 {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
@@ -233,9 +234,9 @@ int server_users_store(void *ctx, uint64_t version, struct slice users)
     struct tier *tier = server->dir.tier;
     int st = 0;
     pthread_mutex_lock(&lock);
-    if (version > server->users_stored)
+    if (version >= server->users_stored)
         st = tier->ops->put_meta(tier, slice_str(META_USERS), users);
-    if (st == 0 && version > server->users_stored) {
+    if (st == 0 && version >= server->users_stored) {
         server->users_stored = version;
         st = note_applied(server, users);
         if (st == 0 && version > USERS_VERSION_CLUSTER)

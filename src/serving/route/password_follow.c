@@ -3,9 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/logger.h"
 #include "base/mem.h"
-#include "base/status.h"
 #include "cluster/driver/cluster.h"
 #include "command/access/permit.h"
 #include "command/pending.h"
@@ -100,54 +98,6 @@ static bool propose(struct front *f, const struct cluster_view *view,
     return true;
 }
 
-struct storing {
-    struct work work;
-    struct front *front;
-    struct password_start next;
-    int st;
-};
-
-static void store_run(struct work *work) /* on a background thread */
-{
-    struct storing *w = container_of(work, struct storing, work);
-    const struct node_hooks *hooks = &w->front->node->hooks;
-    BUFFER_AUTO struct buffer bytes = {0};
-    password_start_encode(&w->next, &bytes);
-    w->st = hooks->meta_store(hooks->ctx, PASSWORD_START_NAME, buffer_slice(&bytes));
-}
-
-static void store_done(struct work *work)
-{
-    struct storing *w = container_of(work, struct storing, work);
-    struct reach *r = w->front->reach;
-    if (w->st < 0)
-        log_event(LOG_ERROR, "users_not_stored", "error=%s", status_text(w->st));
-    else if (r != NULL && r->password.stored_epoch == 0)
-        log_event(LOG_NOTICE, "password_shared", "is_own_setting=%s",
-                  strcmp(w->next.setting, w->next.digest) == 0 ? "yes" : "no");
-    if (r != NULL) {
-        r->password.storing = false;
-        r->password.stored_epoch = w->next.epoch; /* as for users, a failure is not retried */
-    }
-    free(w);
-}
-
-static void store(struct front *f, const struct cluster_passwords *p)
-{
-    struct password_follow *state = &f->reach->password;
-    if (f->shard->id != 0 || state->storing || state->stored_epoch == p->epoch ||
-        f->node->hooks.meta_store == NULL)
-        return;
-    struct storing *w = mem_zalloc(sizeof(*w));
-    *w = (struct storing){.work = {.run = store_run, .done = store_done, .klass = WORK_READ},
-                          .front = f,
-                          .next = f->group->password};
-    w->next.epoch = p->epoch;
-    memcpy(w->next.digest, p->digest, sizeof(p->digest));
-    state->storing = true;
-    f->shard->env->ops->work(f->shard->env, &w->work);
-}
-
 /* --- views --- */
 
 /* While passwords are per node. */
@@ -193,5 +143,7 @@ void password_follow(struct front *f, const struct cluster_view *view)
     if (!state->confirmed)
         return;
     state->settled = true;
-    store(f, &p);
+    state->next_start = *start;
+    state->next_start.epoch = p.epoch;
+    memcpy(state->next_start.digest, p.digest, sizeof(p.digest));
 }

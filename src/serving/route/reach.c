@@ -12,7 +12,6 @@
 #include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
 #include "command/access/permit.h"
-#include "command/access/users_store.h"
 #include "command/atomic/eval.h"
 #include "command/atomic/functions.h"
 #include "command/client_id.h"
@@ -112,6 +111,7 @@ static void on_sweep(struct env_timer *timer)
         reach_confirm_tick(r, now_us);
         txn_sweep(f, now_us);
         retire_tick(f);
+        logins_store(r);
         reshard_tick(r);
         rpc_deadline_refresh(r);
         if (f->shard->id == 0)
@@ -305,8 +305,6 @@ static void users_follow(struct front *f, const struct cluster_view *view)
     unconfirmed_follow_users(f, users);
     permit_follow(f, users, NULL);
     __atomic_store_n(&f->users_epoch, epoch, __ATOMIC_RELEASE); /* ACL SETUSER waits for it */
-    if (f->shard->id == 0)
-        users_store(f, users, NULL, NULL); /* for the next start, before anything is heard */
     users_unref(users);
 }
 
@@ -438,6 +436,7 @@ static __attribute__((noinline)) bool follow_view(struct front *f)
     events_bring(f);
     users_follow(f, view);
     password_follow(f, view);
+    logins_store(r);
     functions_follow(f);
     unconfirmed_follow_view(f, view);
     rights_follow(f, view);

@@ -22,6 +22,7 @@
 #include "machine/machine.h"
 #include "route/lane/lane_advice.h"
 #include "route/nodes/libraries_lease.h"
+#include "route/logins_store.h"
 #include "route/password_follow.h"
 #include "route/reach_confirm.h"
 
@@ -94,6 +95,7 @@ struct reach {
     bool users_asked;    /* the node's users are being proposed */
     bool users_first;    /* this node was the cluster's only member */
     struct password_follow password;
+    struct logins_store logins;
     uint64_t self;
     struct machine_spaces spaces;
     uint64_t quorum;                             /* databases of MODE QUORUM: a bit each */

@@ -2,9 +2,7 @@
 
 #include <stdlib.h>
 
-#include "base/logger.h"
 #include "base/mem.h"
-#include "base/status.h"
 
 struct storing {
     struct work work;
@@ -25,10 +23,7 @@ static void run(struct work *work) /* on a background thread */
 static void over(struct work *work)
 {
     struct storing *w = container_of(work, struct storing, work);
-    if (w->done != NULL)
-        w->done(w->owner, w->st);
-    else if (w->st < 0)
-        log_event(LOG_ERROR, "users_not_stored", "error=%s", status_text(w->st));
+    w->done(w->owner, w->st);
     buffer_free(&w->bytes);
     free(w);
 }

@@ -10,6 +10,6 @@
 
 typedef void users_stored_fn(void *owner, int st);
 
-/* Call on the shard's thread. `done`, which may be NULL, runs there later. Returns false without
+/* Call on the shard's thread. `done` runs there later. Returns false without
  * calling `done` if the node has no persistence. */
 bool users_store(struct front *f, const struct users *users, users_stored_fn *done, void *owner);

@@ -25,12 +25,13 @@
 
 #define CLUSTER_DIGEST_BYTES (CONFIG_HASH_BYTES_MAX + 1)
 
-enum cluster_password_step {                /* of CLUSTER_PASSWORD */
-                             PASSWORD_SET,  /* by CONFIG SET */
-                             PASSWORD_EDIT, /* by a restart with an edited setting */
-                             PASSWORD_OFFER,
-                             PASSWORD_OFFER_BINDING,
-                             PASSWORD_ACCEPT,
+/* The steps of CLUSTER_PASSWORD. */
+enum cluster_password_step {
+    PASSWORD_SET,  /* by CONFIG SET */
+    PASSWORD_EDIT, /* by a restart with an edited setting */
+    PASSWORD_OFFER,
+    PASSWORD_OFFER_BINDING,
+    PASSWORD_ACCEPT,
 };
 
 struct cluster_passwords {
