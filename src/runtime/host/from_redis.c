@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
@@ -43,9 +44,9 @@ void from_redis_choose_persistence(struct settings *s)
     if (asked && (is_member(s) || datadir_exists(data_dir)))
         log_event(LOG_WARNING, "persistence_kept",
                   "text=save \"\" and appendonly no are ignored, and all writes go to disk: %s",
-                  is_member(s)
-                      ? "a node of a cluster needs that"
-                      : "the data directory has data. To keep nothing, set persistence no");
+                  is_member(s) ? "a node of a cluster needs that"
+                               : "the data directory has data. If this is a single node that is to "
+                                 "keep nothing, set persistence no");
     else if (asked)
         obey(s);
     s->appendonly = s->persistence;
@@ -57,6 +58,19 @@ struct found {
     char dump[PATH_MAX], log[PATH_MAX], unlisted[PATH_MAX]; /* "": none */
 };
 
+/* The folder of Redis' log may have any name (appenddirname). */
+static bool holds_log(DIR *parent, const char *name)
+{
+    int fd = name[0] != '.' ? openat(dirfd(parent), name, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
+    bool found = false;
+    for (struct dirent *entry; !found && dir != NULL && (entry = readdir(dir)) != NULL;)
+        found = glob_match(slice_str("*.incr.aof"), slice_str(entry->d_name), false);
+    if (dir != NULL)
+        closedir(dir);
+    return found;
+}
+
 static void look_in(const char *folder, const char *dump_pattern, struct found *found)
 {
     DIR *dir = opendir(folder);
@@ -65,7 +79,7 @@ static void look_in(const char *folder, const char *dump_pattern, struct found *
     for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
         struct slice name = slice_str(entry->d_name);
         bool is_log = strcmp(entry->d_name, "appendonlydir") == 0 ||
-                      strcmp(entry->d_name, "appendonly.aof") == 0;
+                      glob_match(slice_str("*.aof"), name, false) || holds_log(dir, entry->d_name);
         bool is_dump = glob_match(slice_str(dump_pattern), name, false) &&
                        (found->dump[0] == '\0' || strcmp(entry->d_name, "dump.rdb") == 0);
         if (is_log || is_dump)
@@ -137,14 +151,16 @@ bool from_redis_refuses(const struct settings *s)
                       found.unlisted);
         return true;
     }
+    if (named == NULL && s->source[CONFIG_INDEX_data_dir] == FROM_DEFAULT)
+        look_in(".", "dump.rdb", &found); /* as Redis would, with these flags */
     if (named != NULL && access(named, F_OK) == 0)
         snprintf(found.dump, sizeof(found.dump), "%s", named);
     else
         look_in(data_dir, "*.rdb", &found);
     if (found.dump[0] == '\0' && found.log[0] == '\0')
         return false;
-    log_file_tell("torcd: Torc does not load %s, and would start without the keys of Redis. To do "
-                  "that, add --ignore-redis-files",
+    log_file_tell("torcd: Torc does not load %s, and would start without the keys of Redis. If "
+                  "you don't need them, add --ignore-redis-files",
                   found.dump[0] != '\0' ? found.dump : found.log);
     if (found.log[0] != '\0')
         log_file_tell("%s may have writes that no dump has. Unless Redis was stopped with SHUTDOWN "

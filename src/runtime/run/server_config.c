@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/logger.h"
 #include "base/mem.h"
@@ -94,6 +95,22 @@ int server_replace_file(const char *path, struct slice content)
     return err == 0 ? 0 : status_from_errno(err);
 }
 
+/* Takes the file from other accounts if a rewrite may add a secret to it. The new file inherits
+ * that mode. */
+static int make_private(const struct settings *s, char why[CONFIG_ERROR_BYTES])
+{
+    struct stat info;
+    bool adds = false;
+    for (unsigned i = 0; i < CONFIG_COUNT; i++)
+        adds |= config_secret(i) && s->source[i] != FROM_DEFAULT && s->source[i] != FROM_FILE;
+    if (!adds || stat(s->file, &info) < 0 || (info.st_mode & S_IRWXO) == 0 ||
+        chmod(s->file, info.st_mode & ~(mode_t)S_IRWXO) == 0)
+        return 0;
+    snprintf(why, CONFIG_ERROR_BYTES,
+             "all accounts could read a secret in %s: run chmod o= on it, as its owner", s->file);
+    return ST_DENIED;
+}
+
 /* Takes the node's settings after the old file was read. Waiting for the disk may take long:
  * settings taken before might be freed by then, or older than what another rewrite has just
  * written. */
@@ -109,6 +126,8 @@ static int rewrite(const struct server *server, char why[CONFIG_ERROR_BYTES])
         const struct settings *s =
             __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
         st = config_rewrite(s, slice_make(old, old_len), &text, why);
+        if (st == 0)
+            st = make_private(s, why);
     }
     return st < 0 ? st : server_replace_file(server->settings->file, buffer_slice(&text));
 }

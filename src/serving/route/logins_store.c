@@ -31,6 +31,16 @@ static void store_run(struct work *work) /* on a background thread */
         w->st = hooks->meta_store(hooks->ctx, PASSWORD_START_NAME, buffer_slice(&w->password));
 }
 
+static void tell_shared(const struct password_start *start)
+{
+    bool is_own = strcmp(start->setting, start->digest) == 0;
+    if (!is_own && start->setting[0] != '\0' && start->digest[0] == '\0')
+        log_event(LOG_WARNING, "password_unused",
+                  "text=this node needs no login, since CONFIG SET has removed the password of its "
+                  "cluster: to set one, run CONFIG SET requirepass");
+    log_event(LOG_NOTICE, "password_shared", "is_own_setting=%s", is_own ? "yes" : "no");
+}
+
 static void note_outcome(struct logins_store *state, const struct storing *w)
 {
     bool failed_before = state->retry_us != 0;
@@ -44,8 +54,7 @@ static void note_outcome(struct logins_store *state, const struct storing *w)
     if (failed_before)
         log_event(LOG_NOTICE, "users_stored", "text=the users and the password are stored now");
     if (state->password_epoch == 0 && w->start.epoch != 0)
-        log_event(LOG_NOTICE, "password_shared", "is_own_setting=%s",
-                  strcmp(w->start.setting, w->start.digest) == 0 ? "yes" : "no");
+        tell_shared(&w->start);
     state->users_epoch = w->users_epoch;
     state->password_epoch = w->start.epoch;
 }

@@ -169,6 +169,35 @@ static void prefer_point(const struct backup_order *order, const struct backup_p
     }
 }
 
+/* Fails if a point rests on a backup after `last` that is missing. A prune removes only earlier
+ * ones, so the store has lost that backup, and `last` is not the newest state. */
+static int check_bases(struct store *store, const struct backup_point *points, size_t count,
+                       const char *last, struct failure *failure)
+{
+    struct backup_order order;
+    struct backup_manifest m;
+    int st = backup_order_get(store, failure, &order);
+    if (st < 0)
+        return st;
+    for (size_t i = 0; i < count && st == 0; i++) {
+        const char *base = points[i].backup;
+        if ((i > 0 && strcmp(base, points[i - 1].backup) == 0) ||
+            !backup_order_is_before(&order, last, base))
+            continue;
+        st = backup_manifest_get(store, base, failure, &m);
+        if (st == 0)
+            backup_manifest_free(&m);
+        else if (st == ST_NOTFOUND)
+            failure_set(failure, st,
+                        "nothing was restored: backup %s is missing, and newer points in time rest "
+                        "on it. Put it back, or choose an earlier state: `%s` is the last backup, "
+                        "and `torc backup list` shows its points for --at.",
+                        base, last);
+    }
+    backup_order_free(&order);
+    return st;
+}
+
 /* Finds the last point of the backup that was made last, whatever the times of others. If it has
  * none, points may have gone on after an earlier backup (backup/backup_points.h). Otherwise the
  * result is the backup itself. */
@@ -178,6 +207,8 @@ static int find_latest(struct store *store, const struct backup_point *points, s
     struct backup_manifest m;
     struct backup_order order;
     int st = backup_partial_last_whole(store, failure, l->backup, l->partial);
+    if (st == 0)
+        st = check_bases(store, points, count, l->backup, failure);
     for (size_t i = 0; i < count && st == 0; i++)
         if (strcmp(points[i].backup, l->backup) == 0)
             l->point = points[i];

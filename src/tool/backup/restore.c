@@ -531,9 +531,9 @@ void restore_append_word(const char *word, struct buffer *out)
 void restore_append_advice(const char *data_dir, struct buffer *out)
 {
     bool cluster = is_of_cluster(data_dir);
-    buffer_append_str(out,
-                      cluster ? "it is from a cluster node; bootstrap a new cluster from its data: "
-                              : "start it: ");
+    buffer_append_str(
+        out, cluster ? "it is from a cluster node; bootstrap a new cluster from its data: "
+                     : "start it, and give it a password if its server had that setting: ");
     append_torcd(out);
     buffer_append_str(out, " --data-dir ");
     restore_append_word(data_dir, out);

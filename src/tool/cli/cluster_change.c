@@ -2,6 +2,7 @@
 
 #include <netdb.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 #include <unistd.h>
@@ -213,6 +214,15 @@ static int64_t count_members(struct client *client)
     return count;
 }
 
+static int print_joined(const struct args *args, int64_t members)
+{
+    printf(args->output == OUTPUT_JSON ? "{\"members\":%lld}\n"
+                                       : "the cluster has %lld members now\n",
+           (long long)members);
+    fflush(stdout);
+    return CLI_OK;
+}
+
 /* Members come within seconds, or the log of a server says why not. */
 static int wait_for_more(const struct args *args, struct client *client, int64_t before)
 {
@@ -220,13 +230,8 @@ static int wait_for_more(const struct args *args, struct client *client, int64_t
         int64_t now = count_members(client);
         if (now < 0)
             return CLI_ERROR;
-        if (now > before && now > 1) {
-            printf(args->output == OUTPUT_JSON ? "{\"members\":%lld}\n"
-                                               : "the cluster has %lld members now\n",
-                   (long long)now);
-            fflush(stdout);
-            return CLI_OK;
-        }
+        if (now > before && now > 1)
+            return print_joined(args, now);
         if (!screen_pause(JOIN_EVERY_MS))
             return CLI_INTERRUPTED;
     }
@@ -252,8 +257,12 @@ static int run_join(const struct args *args, struct client *client)
     if (before < 0 || !cluster_ask(client, 2, (const char *[]){"JOIN", args->operands[2]}, &reply))
         return CLI_ERROR;
     const char *text = reply.data != NULL ? (const char *)reply.data : "";
-    bool joined = strstr(text, "the cluster has") != NULL; /* perhaps earlier */
-    int code = wait_for_more(args, client, joined ? 0 : before);
+    /* A node that has just got its cluster's password answers no further question. */
+    static const char joined[] = "OK: the cluster has ";
+    bool has_joined = strncmp(text, joined, sizeof(joined) - 1) == 0;
+    int64_t members = has_joined ? strtoll(text + sizeof(joined) - 1, NULL, 10) : 0;
+    int code = members > 1 ? print_joined(args, members)
+                           : wait_for_more(args, client, has_joined ? 0 : before);
     const char *advice = strstr(text, ". ");
     if (code == CLI_OK && advice != NULL && args->output != OUTPUT_JSON)
         puts(advice + 2);

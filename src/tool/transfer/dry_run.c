@@ -25,7 +25,7 @@ static const struct form {
     {"PEXPIRE", 1, 3, 0, false}, {"PEXPIREAT", 1, 3, 0, false}, {"HSET", 1, 4, 2, true},
     {"SADD", 1, 3, 2, true},     {"RPUSH", 1, 3, 2, true},      {"ZADD", 1, 4, 3, true},
     {"XADD", 1, 5, 3, true},     {"XSETID", 1, 3, 0, true},     {"XGROUP", 2, 5, 0, true},
-    {"XCLAIM", 1, 6, 0, true},
+    {"XCLAIM", 1, 6, 0, true},   {"HSETEX", 1, 6, 6, true},
 };
 
 static const struct form *form_of(struct slice name)

@@ -53,6 +53,7 @@ class ImportServer(Step):
         self.db = 0 if self.mistake == WRONG_SERVER else COPY_DB
         port = self.rng.choice(self.source.servers).port if self.mistake == WRONG_SERVER else self.source.server.port
         self.words = ["-p", self.server.port, "import", "redis://localhost:%d" % port, "-n", self.db]
+        self.words += ["--partial"] if self.source.etcd_in_0 else []
 
     def wanted_keys(self):
         return of_database_0(self.source.keys())
@@ -81,7 +82,8 @@ class Export(Step):
             self.site.add_foreign(self.path + suffix)
         self.before = describe_file(self.path)
         wrong = self.rng.choice((self.server.folder, self.server.folder + "/log", "no-such-folder/keys.jsonl"))
-        self.words = ["-p", self.server.port, "export", "-n", 0, *([wrong, "--format", "jsonl"] if self.mistake == WRONG_FOLDER else [self.path])]
+        partial = ["--partial"] if self.service.etcd_in_0 else []
+        self.words = ["-p", self.server.port, "export", "-n", 0, *partial, *([wrong, "--format", "jsonl"] if self.mistake == WRONG_FOLDER else [self.path])]
 
     def ended(self, command):
         """A failed export leaves the old file, or a whole new one."""
@@ -248,6 +250,7 @@ class InitEtcd(Step):
 
     def prepare(self):
         self.db = 0 if self.mistake == WRONG_NAME else "etcd"
+        self.service.etcd_in_0 |= self.db == 0
         self.words = ["-p", self.server.port, "etcd", "init", *(["-n", 0] if self.mistake == WRONG_NAME else [])]
 
     def done(self, command):

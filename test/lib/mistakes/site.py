@@ -199,6 +199,7 @@ class Service:
         self.name, self.databases = name, databases
         self.servers = []
         self.acknowledged = set()
+        self.etcd_in_0 = False  # database 0 may have a store of etcd, which only a backup copies
         self.store = Store(site, name)
         self.writing = threading.RLock()  # held during each write; a step holds it to pause the writer
         self.over = threading.Event()

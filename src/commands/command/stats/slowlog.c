@@ -98,6 +98,8 @@ static bool is_secret(const struct timing_item *what, int arg)
 {
     if (what->command->does == DO_hello || what->command->does == DO_acl_setuser)
         return arg > 1;
+    if (what->command->does == DO_acl_dryrun) /* its command may be any of these */
+        return arg > 3;
     if (what->command->does != DO_config_set || arg < 3 || arg % 2 == 0)
         return false;
     int setting = config_find(what->argv[arg - 1]);
@@ -113,8 +115,8 @@ void slowlog_add(struct front *f, const struct timing_item *what, const struct s
     if (f->slowlog == NULL)
         f->slowlog = slowlog_create();
     struct slice argv[SLOWLOG_ARGS_MAX] = {0};
-    bool redacted =
-        cmd->does == DO_hello || cmd->does == DO_config_set || cmd->does == DO_acl_setuser;
+    bool redacted = cmd->does == DO_hello || cmd->does == DO_config_set ||
+                    cmd->does == DO_acl_setuser || cmd->does == DO_acl_dryrun;
     for (int i = 0; redacted && i < what->argc && i < SLOWLOG_ARGS_MAX; i++)
         argv[i] = is_secret(what, i) ? slice_str("(redacted)") : what->argv[i];
     struct slowlog_what entry = {

@@ -613,8 +613,8 @@ static void step_password(const struct cluster_view *view, struct cluster_health
     uint64_t awaited = cluster_password_awaited(view->state);
     if (awaited != 0)
         add_step(h, awaited,
-                 "give all nodes one password with CONFIG SET requirepass: each has its own until "
-                 "node %s confirms that its setting is that of node %s",
+                 "give all nodes one password with CONFIG SET requirepass: node %s has not "
+                 "confirmed that of node %s, so it may have another one, or need no login",
                  cluster_look_name(view, awaited),
                  cluster_look_name(view, cluster_passwords(view->state).offerer));
 }
