@@ -431,6 +431,19 @@ static void damage_known(struct run *r)
     wait_ms(r, 150 + draw(r, 300));
 }
 
+/* The cluster log's leader may be damaged too, and hand over before it answers. The reply is then
+ * -UNCERTAIN, and a repeated LEAVE is refused. So the operator looks at the members. */
+static const char *leave_unanswered(struct run *r)
+{
+    const struct cluster_state *s = cluster_sim_state(&r->sim, r->node[0]);
+    const struct ring_member *m =
+        s != NULL ? ring_map_member(cluster_state_map(s), r->node[0]) : NULL;
+    if (!r->talk.refused || m == NULL || m->state != RING_LEAVING)
+        return unanswered(r);
+    r->talk.sent_us = 0;
+    return NULL;
+}
+
 static void play_leave(struct run *r)
 {
     static const char *const leaves[] = {"LEAVE n1 FORCE\r\n", "LEAVE n2 FORCE\r\n",
@@ -440,7 +453,8 @@ static void play_leave(struct run *r)
         wait_until(r, "liveness", recovery_unsettled);
     }
     damage_known(r);
-    order(r, leaves[r->node[0] - 1]);
+    r->command = leaves[r->node[0] - 1];
+    wait_until(r, "liveness", leave_unanswered);
     r->left = 1;
     if (draw(r, 2) == 0) { /* a damaged node falls silent, and forgets its damage */
         process_die(r->sim.p[r->node[1]], PROCESS_KILL);

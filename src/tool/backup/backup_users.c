@@ -204,12 +204,8 @@ static int put_default(struct client *client, struct slice rules, struct failure
 {
     BUFFER_AUTO struct buffer there = {0}, mixed = {0};
     const struct slice name = slice_str("default");
-    if (!is_open(rules)) {
-        fputs("torc: user default gets the backup's login. The setting `password` no longer admits "
-              "it.\n",
-              stderr);
+    if (!is_open(rules))
         return put_user(client, name, rules, failure);
-    }
     int st = backup_users_get(client, failure, &there);
     if (st < 0)
         return st;
