@@ -11,9 +11,10 @@
 static void on_reply(void *ctx, const struct resp_reply *r)
 {
     struct cluster_talk *t = ctx;
-    struct slice text = resp_reply_text(r);
+    struct slice text = resp_reply_text(r), rest = text;
     unsigned key = t->replies++ - 1;
     t->refused |= r->type == RESP_REPLY_ERROR;
+    t->uncertain |= r->type == RESP_REPLY_ERROR && slice_is_word(slice_word(&rest), "uncertain");
     if (r->type == RESP_REPLY_ERROR)
         world_note(t->sim->world, 0, "client %u: %.*s", CLIENT, (int)text.len,
                    (const char *)text.data);

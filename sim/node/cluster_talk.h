@@ -12,6 +12,7 @@ struct cluster_talk {
     uint64_t sent_us;           /* when the pipeline in flight was sent; 0: none */
     unsigned replies, expected; /* replies received, and replies expected */
     bool refused;               /* a reply was an error */
+    bool uncertain;             /* a reply was -UNCERTAIN, in this pipeline or an earlier one */
     /* The replies after the first one: */
     char shown[CLUSTER_TALK_KEYS][16]; /* each reply's text; nil is "" */
     unsigned obeyed;                   /* a bit for each reply that is not an error */

@@ -431,14 +431,14 @@ static void damage_known(struct run *r)
     wait_ms(r, 150 + draw(r, 300));
 }
 
-/* The cluster log's leader may be damaged too, and hand over before it answers. The reply is then
- * -UNCERTAIN, and a repeated LEAVE is refused. So the operator looks at the members. */
+/* A LEAVE that took effect is refused when repeated. So after -UNCERTAIN the operator looks at the
+ * members. */
 static const char *leave_unanswered(struct run *r)
 {
     const struct cluster_state *s = cluster_sim_state(&r->sim, r->node[0]);
     const struct ring_member *m =
         s != NULL ? ring_map_member(cluster_state_map(s), r->node[0]) : NULL;
-    if (!r->talk.refused || m == NULL || m->state != RING_LEAVING)
+    if (!r->talk.uncertain || m == NULL || m->state != RING_LEAVING)
         return unanswered(r);
     r->talk.sent_us = 0;
     return NULL;
@@ -454,6 +454,7 @@ static void play_leave(struct run *r)
     }
     damage_known(r);
     r->command = leaves[r->node[0] - 1];
+    r->talk.uncertain = false;
     wait_until(r, "liveness", leave_unanswered);
     r->left = 1;
     if (draw(r, 2) == 0) { /* a damaged node falls silent, and forgets its damage */

@@ -71,15 +71,18 @@ static bool holds_log(DIR *parent, const char *name)
     return found;
 }
 
+/* Other programs use the working directory too, so only Redis' default names count there. */
 static void look_in(const char *folder, const char *dump_pattern, struct found *found)
 {
+    bool is_working = strcmp(dump_pattern, "dump.rdb") == 0;
     DIR *dir = opendir(folder);
     if (dir == NULL && errno != ENOENT && errno != ENOTDIR)
         snprintf(found->unlisted, PATH_MAX, "%s (%s)", folder, strerror(errno));
     for (struct dirent *entry; dir != NULL && (entry = readdir(dir)) != NULL;) {
         struct slice name = slice_str(entry->d_name);
         bool is_log = strcmp(entry->d_name, "appendonlydir") == 0 ||
-                      glob_match(slice_str("*.aof"), name, false) || holds_log(dir, entry->d_name);
+                      glob_match(slice_str(is_working ? "appendonly.aof" : "*.aof"), name, false) ||
+                      (!is_working && holds_log(dir, entry->d_name));
         bool is_dump = glob_match(slice_str(dump_pattern), name, false) &&
                        (found->dump[0] == '\0' || strcmp(entry->d_name, "dump.rdb") == 0);
         if (is_log || is_dump)

@@ -21,8 +21,8 @@
 #include "command/sentinel.h"
 #include "machine/machine.h"
 #include "route/lane/lane_advice.h"
-#include "route/nodes/libraries_lease.h"
 #include "route/logins_store.h"
+#include "route/nodes/libraries_lease.h"
 #include "route/password_follow.h"
 #include "route/reach_confirm.h"
 
