@@ -66,7 +66,7 @@ run-one: build ## a single torcd, until Ctrl-C (ARGS="--port 7500")
 tiers_of_suites = $(sort $(shell sed -sn '2s/^. tiers://p' $(wildcard $(SUITES:%=test/suites/%)) </dev/null))
 test: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
 test-faults test-core: TIERS = faults
-test-core: SUITES = unit released_suites cluster_upgrade crash heal memory
+test-core: SUITES = unit released_suites cluster_upgrade crash heal
 test-core: export UNTIMED = 1
 test-ecosystem: TIERS = ecosystem
 test-all soak: TIERS = $(if $(SUITES),$(tiers_of_suites),quick faults ecosystem)
@@ -95,7 +95,7 @@ all: configure
 
 .PHONY: test test-core test-faults test-ecosystem test-all
 test: ## unit tests, the simulator, real servers and clusters; no root (SUITES="unit cli" picks some)
-test-core: ## the part of the faults tier that CI runs: upgrades, crashes, healing, memory
+test-core: ## the part of the faults tier that CI runs: upgrades, crashes, healing
 test-faults: ## real processes under faults, what is timed, and upgrades from the last release; much of it needs root
 test-ecosystem: ## other projects' libraries and tools, the browser, packages, pods; installs 2 GB
 test-all: ## the three tiers

@@ -14,6 +14,8 @@ FSYNC_POLICIES = ("always", "everysec", "never")
 
 # Settings small enough that a few thousand writes flush tables and drop log segments.
 SMALL_STORE = ["--table-memory", "8mb", "--log-segment-bytes", "16mb", "--log-bytes-max", "64mb"]
+# A new node fills three log segments with zeros, 192 MiB by default. The quick tier starts so many nodes that the disk would set its pace.
+QUICK_ENV = {"TORC_LOG_SEGMENT_BYTES": "16mb"}
 SHARDS_FLAG = "--shards"
 
 # Limits (see docs) that the abuse suite reaches for.

@@ -19,6 +19,7 @@ import time
 
 import crashes
 import names
+import tiers
 from report import Failure, check, eventually, excuse, needs_clock
 from resp import Closed, Conn, ErrorReply
 
@@ -139,7 +140,8 @@ class Server:
             self.bus_port = free_port()
             self.extra += ["--cluster-port", str(self.bus_port)]
         self.wrap = list(wrap)
-        self.env = dict(os.environ, **(env or {}))
+        quick = os.environ.get(tiers.VARIABLE) == tiers.QUICK
+        self.env = {**(names.QUICK_ENV if quick else {}), **os.environ, **(env or {})}
         self.own_dir = data_dir is None
         self.data_dir = data_dir or temp_dir()
         self.log_path = tempfile.mktemp(prefix="server-", suffix=".log", dir=temp_dir("torc-log"))
