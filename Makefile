@@ -66,7 +66,7 @@ run-one: build ## a single torcd, until Ctrl-C (ARGS="--port 7500")
 tiers_of_suites = $(sort $(shell sed -sn '2s/^. tiers://p' $(wildcard $(SUITES:%=test/suites/%)) </dev/null))
 test: TIERS = $(if $(SUITES),$(tiers_of_suites),quick)
 test-faults test-core: TIERS = faults
-test-core: SUITES = unit released_suites cluster_upgrade crash heal
+test-core: SUITES = unit cluster_upgrade crash heal
 test-core: export UNTIMED = 1
 test-ecosystem: TIERS = ecosystem
 test-all soak: TIERS = $(if $(SUITES),$(tiers_of_suites),quick faults ecosystem)
@@ -85,6 +85,7 @@ define prepare_tiers
 	$(if $(and $(filter-out quick,$(TIERS)),$(call suites_with,^import current|valkey-)),test/fetch-peers)
 	$(if $(and $(filter faults,$(TIERS)),$(call suites_with,ASAN_BUILD)),@$(MAKE) --no-print-directory build PRESET=asan BUILD=build/asan)
 	@$(MAKE) --no-print-directory all $(if $(filter-out quick,$(TIERS)),,TARGETS=quick_programs)
+	$(if $(and $(filter faults,$(TIERS)),$(call suites_with,torc-sim-planted)),cmake --build $(BUILD) --target torc-sim-planted)
 endef
 
 .PHONY: all
@@ -170,8 +171,8 @@ sim-bugs: ## planted bugs that the simulator must find (ARGS="--recorded")
 	tools/sim-bugs $(ARGS)
 
 .PHONY: simulate
-simulate: configure ## each planted bug, and some seeds of each workload (LONG=1: ten times as many)
-	cmake --build $(BUILD) --target torc-sim torc-sim-planted
+simulate: configure ## the canary, and some seeds of each workload (LONG=1: ten times as many)
+	cmake --build $(BUILD) --target torc-sim
 	TORC_BUILD=$(BUILD) test/simulate
 
 .PHONY: soak
