@@ -9,6 +9,7 @@
 #include "sim/cluster/keys/lives_workload.h"
 #include "sim/cluster/keys/tracking_workload.h"
 #include "sim/cluster/membership/bootstrap_workload.h"
+#include "sim/cluster/membership/outdated_workload.h"
 #include "sim/cluster/membership/rebuild_workload.h"
 #include "sim/cluster/membership/stops_workload.h"
 #include "sim/cluster/membership/survivors_workload.h"
@@ -63,6 +64,7 @@ const struct workload *const workloads[] = {
     &workload_suspects,
     &workload_narrow,
     &workload_stops,
+    &workload_outdated,
     &workload_slow_clients,
     /* the end */
     NULL,

@@ -171,6 +171,7 @@ static int make_cluster(struct cluster_host *h)
         .features = wire_versions.features & ~s->unannounced[id],
         .expect = s->expect[id],
         .founding = s->founding[id],
+        .may_be_copy = s->accepts_moved[id],
         .join = s->join[id],
         .probes = s->probes,
         .sizes_us = s->sizes_us,

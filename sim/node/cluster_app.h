@@ -127,6 +127,7 @@ struct cluster_sim {
     unsigned expect[CLUSTER_SIM_NODES + 1]; /* its settings */
     struct cluster_founding founding[CLUSTER_SIM_NODES + 1];
     bool join[CLUSTER_SIM_NODES + 1];
+    bool accepts_moved[CLUSTER_SIM_NODES + 1];   /* the setting accept-moved-data */
     unsigned join_list[CLUSTER_SIM_NODES + 1];   /* the nodes that its `join` names, a bit each */
     uint64_t unannounced[CLUSTER_SIM_NODES + 1]; /* features that it hides, as an older build */
     bool views_held[CLUSTER_SIM_NODES + 1];      /* its shards get no newer view meanwhile */
@@ -179,8 +180,7 @@ void cluster_sim_describe(struct cluster_sim *s, struct buffer *out);
 void cluster_sim_note(struct cluster_sim *s); /* the same, into the trace */
 /* The net is blocked between it and most others of the cluster. */
 bool cluster_sim_cut_off(const struct cluster_sim *s, unsigned node);
-/* The host that leads the partition's group, NULL: nobody does. Hosts that know of their removal
- * don't count: a majority of an old group can keep a leader, which serves no client. */
+/* The host that leads the partition's group, NULL: nobody does. */
 struct cluster_host *cluster_sim_leader(struct cluster_sim *s, unsigned partition);
 /* A row as this host has it, its tier asked where it is not in memory: ST_NOTFOUND, or appended. */
 int cluster_sim_row(struct cluster_host *h, const struct key *key, struct buffer *out);

@@ -184,7 +184,7 @@ struct cluster_host *cluster_sim_leader(struct cluster_sim *s, unsigned partitio
         struct cluster_host *h = cluster_sim_host(s, i);
         struct group *g =
             h != NULL ? groups_find(cluster_host_groups(h, partition), partition) : NULL;
-        if (g != NULL && group_leads(g) && !(h->shard->view != NULL && h->shard->view->removed))
+        if (g != NULL && group_leads(g))
             return h;
     }
     return NULL;

@@ -250,6 +250,27 @@ static void test_goodbye(void **state)
     rig_end(&rig);
 }
 
+/* The leader may be outdated, and has no link back yet, as after a start. Its refusal must arrive
+ * all the same: other answers would hide the loss from the asker. */
+static void test_refusal_waits_for_its_link(void **state)
+{
+    start_with_outsider(47);
+    unsigned leader = leader_of_k();
+    struct client *c = client_connect(&rig, 4);
+    net_block(rig.net, leader, 4);
+    net_reset(rig.net, leader, 4);
+    host_of(&rig, leader)->on.shard->view->gate = GROUPS_GATE_SHUT;
+    client_send(c, "SET k new\r\n", 11);
+    rig_run(&rig, 20000);
+    assert_int_equal(c->out.len, 0);
+    host_view(host_of(&rig, leader));
+    net_unblock(rig.net, leader, 4);
+    rig_run(&rig, 100000);
+    assert_true(slice_equal(buffer_slice(&c->out), slice_str("+OK\r\n")));
+    client_free(c);
+    rig_end(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -263,6 +284,7 @@ int main(void)
         cmocka_unit_test(test_refresh_passes_a_silent_node),
         cmocka_unit_test(test_wall_deadline_is_ignored),
         cmocka_unit_test(test_goodbye),
+        cmocka_unit_test(test_refusal_waits_for_its_link),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

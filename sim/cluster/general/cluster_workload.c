@@ -11,7 +11,8 @@
  * before there was a cluster included; after healing all moves come to their end, everybody knows
  * the newest state, every partition serves, nothing stays locked; others take over from a node
  * whose disk hangs (sim/node/cluster_hang.h); writes that are held up undo no later ones
- * (sim/cluster/general/cluster_late.h); then the owners of a partition hold the same rows.
+ * (sim/cluster/general/cluster_late.h); an older copy of a disk loses none
+ * (sim/node/cluster_rollback.h); then the owners of a partition hold the same rows.
  *
  * The workload `scrub` is the same with replicas' rows compared all the time; `backup` is that with
  * sessions, one of which makes backups. */
@@ -31,6 +32,7 @@
 #include "sim/node/cluster_clearing.h"
 #include "sim/node/cluster_damage.h"
 #include "sim/node/cluster_hang.h"
+#include "sim/node/cluster_rollback.h"
 #include "sim/world/kv_machine.h"
 
 #define NODES      7
@@ -62,6 +64,7 @@ struct run {
     struct cluster_damage damage;
     struct cluster_hang hang;
     struct cluster_late late;
+    struct cluster_rollback rollback;
     struct cluster_scrubs scrubs; /* zeroed: none */
     bool healed, quiet, audit;
     bool apart; /* keys are in CLUSTER_CALLERS_SPACE */
@@ -422,6 +425,7 @@ static struct run *create_run(struct world *w, bool sessions, struct net **ret_n
     cluster_sim_begin(&r->sim);
     cluster_hang_init(&r->hang, &r->sim, &(struct cluster_hang_clients){clients_mark, served, r});
     cluster_late_init(&r->late, &r->sim, NULL);
+    cluster_rollback_init(&r->rollback, &r->sim, FAULTY_US);
     add_processes(r);
     for (unsigned i = 0; i < NODES; i++)
         CHECK(process_start(r->processes[i]) == 0);
@@ -509,7 +513,10 @@ static const char *at_rest(struct run *r)
 static bool finished(void *run)
 {
     struct run *r = run;
-    if (cluster_hang_lasts(&r->hang) || cluster_late_lasts(&r->late)) {
+    if (cluster_rollback_lasts(&r->rollback))
+        clients_mark(r);
+    if (cluster_hang_lasts(&r->hang) || cluster_late_lasts(&r->late) ||
+        cluster_rollback_lasts(&r->rollback)) {
         r->deadline_us = world_now_us(r->sim.world) + LIVELY_US;
         return false;
     }
@@ -517,7 +524,8 @@ static bool finished(void *run)
     if (!r->quiet && why == NULL && !lively(r))
         why = "a partition, or a kind of transaction, serves nobody";
     if (!r->quiet && why == NULL && !world_reshards(r->sim.world) &&
-        (cluster_hang_begins(&r->hang) || cluster_late_begins(&r->late)))
+        (cluster_hang_begins(&r->hang) || cluster_late_begins(&r->late) ||
+         (all_stand(r) && cluster_rollback_begins(&r->rollback))))
         return false;
     if (!r->quiet && why == NULL) {
         r->quiet = true;
@@ -568,6 +576,7 @@ static void end(void *run, struct workload_counts *ret_counts)
     world_cancel(r->sim.world, &r->operator_event);
     world_cancel(r->sim.world, &r->plain_event);
     cluster_damage_end(&r->damage);
+    cluster_rollback_end(&r->rollback);
     cluster_scrubs_end(&r->scrubs);
     for (unsigned i = 0; i < NODES; i++)
         process_free(r->processes[i]);

@@ -1,8 +1,9 @@
 /* The follower's side of the log (3.5). An append is looked at whole before any of it is taken.
  *
  * Entries up to commit are the leader's too (leader completeness, 3.6.3), so they are never cut,
- * whatever a message says. An answer names only what is durable; while it is not, the answer is
- * owed and goes out with RAFT_PERSISTED.
+ * whatever a message says. A leader that has others was elected by an older copy: the replica has
+ * then diverged, and keeps its log. An answer names only what is durable; while it is not, the
+ * answer is owed and goes out with RAFT_PERSISTED.
  *
  * A heartbeat names only entries that this replica has acknowledged. A replica that started from an
  * older copy may lack them, and then refuses the heartbeat as it would an append. */
@@ -26,7 +27,10 @@ bool raft_leader_heard(struct raft *r, const struct raft_message *m, bool *ret_c
     if (m->term == r->term && (r->role == RAFT_LEADER || (r->leader != 0 && r->leader != m->from)))
         return false; /* two leaders in a term */
     raft_follow(r, m->term, m->from);
-    r->fresh_us = raft_fresh_us(r);
+    if (unlikely(r->doubts))
+        raft_doubt_leader_heard(r);
+    else
+        r->fresh_us = raft_fresh_us(r);
     r->heard_us = r->now_us ? r->now_us : 1;
     r->waited_ms = 0;
     r->vote_took = r->campaigns = 0;
@@ -170,8 +174,10 @@ static bool entries_merge(struct raft *r, const struct message_append *a, bool *
         if (index < r->log.base_index ||
             (index <= r->log.last_index && raft_log_term(r, index) == entry.term))
             continue; /* there already */
-        if (index <= r->commit)
+        if (index <= r->commit) {
+            r->diverged = true;
             return false;
+        }
         if (entries_room(r, entries, entry)) {
             entries_take(r, entries, entry);
             break;
@@ -202,6 +208,7 @@ bool raft_recv_append(struct raft *r, const struct raft_message *m)
         r->leader_commit = a->commit;
     if (a->prev_index > r->log.last_index ||
         (a->prev_index >= r->commit && raft_log_term(r, a->prev_index) != a->prev_term)) {
+        r->diverged |= a->prev_index == r->commit;
         judge_fresh(r, a->round, a->commit);
         refuse(r, a->prev_index, a->prev_term);
         return true;

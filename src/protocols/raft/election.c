@@ -148,7 +148,10 @@ static bool needed(const struct raft *r)
 
 bool raft_stands(const struct raft *r)
 {
-    bool may = r->limits->only_group == 0 || r->limits->only_group == r->group;
+    uint8_t bar = r->group == r->limits->own_bar_group ? r->limits->own_bar : r->limits->bar;
+    /* A follower that catches up may pass through a configuration in which it was alone. */
+    bool alone_barred = bar == RAFT_BAR_SOLE_VOTERS || r->leader_commit > r->log.last_index;
+    bool may = bar != RAFT_BAR_ALL && !(alone_barred && raft_quorum_alone(r));
     return may && !r->installing && !r->abstains && !raft_log_full(r) && needed(r);
 }
 
@@ -160,7 +163,7 @@ static void term_forget(struct raft *r) /* what belonged to the term before */
     r->matched = 0;
     r->snapshot_index = 0;
     r->leader_round = 0;
-    r->ack_owed = false;
+    r->ack_owed = r->diverged = false;
 }
 
 static void leadership_end(struct raft *r)
@@ -238,7 +241,7 @@ void raft_campaign(struct raft *r, bool transfer)
     r->vote_began_ms = (uint16_t)(r->now_us / 1000);
     r->handed = transfer;
     r->campaigns += r->campaigns < CAMPAIGNS_MAX;
-    r->term++;
+    r->term += 1 + (transfer ? 0 : raft_doubt_skipped_terms(r));
     r->vote = r->id;
     raft_state_changed(r);
     term_forget(r);
@@ -264,6 +267,8 @@ static void term_begin(struct raft *r)
 static void lead(struct raft *r)
 {
     CHECK(r->bond == NULL);
+    if (r->doubts)
+        raft_doubt_end(r);
     r->role = RAFT_LEADER;
     r->leader = r->id;
     r->vote_took = r->campaigns = 0;
@@ -299,7 +304,7 @@ void raft_votes_count(struct raft *r)
         vote_add(r, r->id);
     if (!raft_quorum_votes(r))
         return;
-    if (r->role == RAFT_PRECANDIDATE)
+    if (r->role == RAFT_PRECANDIDATE && (!r->doubts || !raft_doubt_delays_campaign(r)))
         raft_campaign(r, false);
     else if (r->role == RAFT_CANDIDATE)
         lead(r);
@@ -375,6 +380,8 @@ bool raft_recv_vote_request(struct raft *r, const struct raft_message *m)
     /* "at least as up-to-date" (3.6.1) */
     bool current = v->last_term > r->log.last_term ||
                    (v->last_term == r->log.last_term && v->last_index >= r->log.last_index);
+    if (r->doubts && current && !(v->flags & VOTE_TRANSFER) && raft_doubt_withholds(r, m))
+        return true;
     if (v->flags & VOTE_PRE) {
         vote_answer(r, m, current && m->term > r->term); /* neither term nor vote change (9.6) */
         return true;
@@ -400,10 +407,13 @@ bool raft_recv_vote_request(struct raft *r, const struct raft_message *m)
 bool raft_recv_vote(struct raft *r, const struct raft_message *m)
 {
     const struct message_vote *v = &m->vote;
-    if (v->granted > 1 || (v->flags != 0 && v->flags != VOTE_PRE && v->flags != VOTE_TRANSFER) ||
-        !raft_config_votes(r->config, m->from))
+    if (v->granted > 1 || (v->flags != 0 && v->flags != VOTE_PRE && v->flags != VOTE_TRANSFER))
         return false;
     bool pre = v->flags & VOTE_PRE;
+    if (r->doubts && pre && v->granted)
+        raft_doubt_granted(r, m->from);
+    if (!raft_config_votes(r->config, m->from))
+        return r->doubts; /* a rival that its configuration lacks */
     if (pre && v->granted) {
         if (r->role == RAFT_PRECANDIDATE && m->term == r->term + 1) {
             vote_add(r, m->from);

@@ -55,6 +55,7 @@ int raft_create(const struct raft_start *start, struct raft **ret_raft)
     raft_election_reset(r);
     if (start->fresh && start->config.count == 1 && raft_config_votes(&start->config, r->id))
         r->election_us = r->now_us; /* nobody else is to be waited for */
+    r->doubts = start->doubts && !PLANTED(older_copy_votes);
     *ret_raft = r;
     return ST_OK;
 }
@@ -95,6 +96,8 @@ void raft_free(struct raft *r)
     raft_log_free(r);
     free(r->unsynced);
     free(r->held);
+    if (r->doubts && r->started)
+        raft_doubt_end(r);
     free(r);
 }
 
@@ -230,6 +233,8 @@ static void start(struct raft *r)
 {
     r->started = true;
     r->fresh_us = 0;
+    if (r->doubts)
+        raft_doubt_begin(r);
     CHECK(r->applied <= r->log.last_index); /* what is applied is in the log */
     if (r->commit > r->applied)
         raft_act(r, RAFT_ACTION_COMMIT)->index = r->commit;
@@ -247,6 +252,8 @@ int raft_step(struct raft *r, const struct raft_event *event, struct raft_action
     int st = dispatch(r, event);
     if (r->role_dirty || r->config_dirty || event->type == RAFT_FENCE)
         raft_follower_release(r);
+    if (unlikely(r->doubts) && r->fresh)
+        raft_doubt_end(r);
     raft_state_flush(r);
     if (r->config_dirty)
         raft_act(r, RAFT_ACTION_CONFIG);
@@ -304,6 +311,7 @@ void raft_status(const struct raft *r, struct raft_status *ret_status)
         .transferring = r->role == RAFT_LEADER && r->transfer != NULL,
         .handed = r->role == RAFT_LEADER && r->handed,
         .pinned = r->role == RAFT_LEADER && r->handed && r->pinned,
+        .diverged = r->diverged,
         .dropped = r->dropped,
     };
 }
@@ -351,7 +359,7 @@ uint64_t raft_fresh_us(const struct raft *r)
         if (waited_ms < WAITED_MS_MAX) /* otherwise the message's age is not known */
             return heard_us - raft_ms(waited_ms);
     }
-    return r->started && r->role != RAFT_LEADER ? r->fresh_us : 0;
+    return r->started && r->role != RAFT_LEADER && !r->doubts ? r->fresh_us : 0;
 }
 
 int raft_progress(const struct raft *r, uint64_t id, uint64_t *ret_match, uint64_t *ret_heard_us)

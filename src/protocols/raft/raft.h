@@ -14,8 +14,9 @@
  * - After a restart raft_create() gets exactly what was durable or later than it, and a replica
  *   whose disk may have lost something comes back under a new id. It then grants no vote for
  *   election_ms, or for its stored promise if that is longer: a lease may still rest on it.
- *   A replica that returns from an older copy under its id catches up all the same, but until then
- *   its vote may elect a leader that lacks entries which it had acknowledged.
+ *   A replica that returns from an older copy under its id catches up all the same. Until then
+ *   its vote may elect a leader that lacks entries which it had acknowledged, unless a voter that
+ *   has them is linked to it (raft/doubt.c).
  * - election_ms is the same at all replicas of a group, and never changes. leader_timeout_ms,
  *   promise_ms and heartbeat_ms may differ between replicas and change at any time (RAFT_LIMITS).
  * - Entries above RAFT_COMMIT are not applied; those up to it are, in order, once.
@@ -67,11 +68,18 @@ struct raft_excuses {
                         uint64_t heard_us);
 };
 
-/* Limits what all groups together have queued for one node. While its link is full, a follower gets
- * no entries. Each of its answers, also to a heartbeat, makes the leader ask again. */
 struct raft_links {
+    /* Limits what all groups together have queued for one node. While its link is full, a follower
+     * gets no entries. Each of its answers, also to a heartbeat, makes the leader ask again. */
     bool (*is_full)(const struct raft_links *links, uint64_t node);
+    /* Adds the group's voters on other nodes that are linked and can lead. The caller's knowledge
+     * counts, since the replica's own configuration may be outdated. Needed if raft_start.doubts.
+     */
+    void (*rivals)(const struct raft_links *links, uint32_t group, struct raft_config *ret_rivals);
 };
+
+/* Which replicas may not stand for election. */
+enum raft_bar { RAFT_BAR_NONE, RAFT_BAR_SOLE_VOTERS, RAFT_BAR_ALL };
 
 struct raft_limits {               /* all > 0, unless noted */
     uint32_t election_ms;          /* a follower waits so long at least, twice that at most; a
@@ -96,7 +104,8 @@ struct raft_limits {               /* all > 0, unless noted */
     /* 0, or above election_ms and at most leader_timeout_ms. A follower that answers a heartbeat
      * promises to grant no vote for this long. */
     uint16_t promise_ms;
-    uint32_t only_group; /* 0, or the one group whose replicas may stand for election */
+    uint8_t bar, own_bar; /* enum raft_bar; the second is that of own_bar_group. May be 0 */
+    uint32_t own_bar_group;
     const struct raft_excuses *excuses; /* may be NULL */
     const struct raft_links *links;     /* may be NULL */
 };
@@ -109,6 +118,7 @@ struct raft_start {
     const struct raft_limits *limits; /* outlives the core; many may share it */
     struct raft_reader *reader;       /* outlives the core */
     bool fresh;                       /* never ran before: need not wait before it may vote */
+    bool doubts;                      /* it may be an older copy: raft/doubt.c */
     /* as was durable */
     uint64_t term, vote, commit;              /* commit: a lower bound, 0 when unknown */
     uint16_t promise_ms;                      /* 0: none beyond election_ms */
@@ -304,11 +314,13 @@ struct raft_status {
     bool config_committed, leased, transferring; /* as of the last step */
     bool handed;      /* it leads because the leader before handed it the leadership */
     bool pinned;      /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
+    bool diverged;    /* the log of this term's leader conflicts with entries committed here */
     uint64_t dropped; /* messages that could not be, or were not for this replica */
 };
 void raft_status(const struct raft *r, struct raft_status *ret_status);
 uint64_t raft_term(const struct raft *r);                    /* as in the status */
 uint64_t raft_leader(const struct raft *r);                  /* likewise */
+bool raft_quorum_alone(const struct raft *r);                /* it is its group's only voter */
 uint64_t raft_held_bytes(const struct raft *r);              /* of unapplied entries in memory */
 const struct raft_config *raft_config(const struct raft *r); /* in force: the log's last */
 /* The configuration in force at an index not below the compacted one. */

@@ -2,6 +2,7 @@
  *
  *   raft.c       create, restore, the dispatch of events and messages, status
  *   election.c   terms, votes, timeouts, taking and losing leadership
+ *   doubt.c      the votes of a replica that may be an older copy
  *   replicate.c  the leader's side of the log: appends, heartbeats, what followers answer
  *   append.c     the follower's side of the log
  *   commit.c     majorities, the commit index
@@ -145,6 +146,8 @@ struct raft {
     bool handed : 1;         /* stood last because a leader asked it to */
     bool pinned : 1;         /* ... by TIMEOUT_NOW, not by TIMEOUT_AUTO */
     bool fresh : 1;          /* it had all that was committed when its leader was last heard */
+    bool diverged : 1;       /* as in raft_status */
+    bool doubts : 1;         /* it may be an older copy, and has not been fresh yet: doubt.c */
     uint8_t vote_took; /* until the own vote was durable then, in 32 ms; 0: there is a leader */
     uint8_t campaigns; /* since a leader was last known; saturates */
     uint16_t
@@ -184,8 +187,9 @@ struct raft {
             uint64_t leader_round;   /* the leader's last */
             uint64_t snapshot_index; /* of the newest stream from it */
             union {
-                uint64_t commit_hint; /* until started */
-                uint64_t fresh_us;    /* from then on: when `fresh` last held; 0: not known */
+                uint64_t commit_hint;     /* until started */
+                uint64_t fresh_us;        /* from then on: when `fresh` last held; 0: not known */
+                struct raft_doubt *doubt; /* in its place while it doubts */
             };
             struct raft_bond *bond; /* with the leader; or NULL */
         };
@@ -283,6 +287,17 @@ void raft_vote_persisted(struct raft *r); /* a candidate's own */
 bool raft_recv_vote_request(struct raft *r, const struct raft_message *m);
 bool raft_recv_vote(struct raft *r, const struct raft_message *m);
 
+/* --- doubt.c --- */
+uint64_t raft_doubt_skipped_terms(const struct raft *r); /* by its next campaign */
+/* The others only while r->doubts. */
+void raft_doubt_begin(struct raft *r);
+void raft_doubt_end(struct raft *r);
+void raft_doubt_leader_heard(struct raft *r);
+/* Of a request that the replica would grant otherwise. One that waits is received again later. */
+bool raft_doubt_withholds(struct raft *r, const struct raft_message *request);
+bool raft_doubt_delays_campaign(struct raft *r);
+void raft_doubt_granted(struct raft *r, uint64_t by); /* a pre-vote, to this replica */
+
 /* --- replicate.c --- */
 struct raft_peer *raft_peer_find(const struct raft *r, uint64_t id);
 void raft_peers_update(struct raft *r); /* to the configuration in force */
@@ -325,7 +340,6 @@ enum raft_quorum {
 /* What a majority (of old and of new voters) has reached. */
 uint64_t raft_quorum(const struct raft *r, enum raft_quorum what);
 bool raft_quorum_votes(const struct raft *r);
-bool raft_quorum_alone(const struct raft *r); /* this replica is a majority by itself */
 void raft_commit_to(struct raft *r, uint64_t index);
 void raft_commit_advance(struct raft *r); /* leader */
 static inline bool raft_term_committed(const struct raft *r)

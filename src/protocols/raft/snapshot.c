@@ -195,6 +195,8 @@ bool raft_recv_snapshot(struct raft *r, const struct raft_message *m)
         return false;
     if (!current || r->storing)
         return true; /* one at a time: it will be sent again */
+    if (r->diverged)
+        return true; /* it would replace the only copy of acknowledged writes */
     if (s->index < r->snapshot_index)
         return true; /* late: it would take the place of what is there of the newer one */
     r->snapshot_index = s->index;

@@ -51,6 +51,8 @@ int replica_create(const struct replica_start *start, struct replica **ret_repli
     lists_init(r);
     members_set(r, &row);
     int st = start->state.len == 0 ? 0 : replica_state_read(r, start->state, &home);
+    if (st == 0 && start->state.len > 0 && replica_state_id(start->state) != r->id && !start->anew)
+        st = ST_PROTOCOL;
     if (st != 0) {
         replica_free(r);
         return st;

@@ -235,13 +235,28 @@ void members_set(struct replica *r, const struct ring_row *row)
     r->self = (unsigned)self;
 }
 
+/* Whether the move has ended in its first stage, and none of the owners is left. Only a rebuild
+ * does that. */
+static bool inherits(const struct replica *r, const struct ring_row *row)
+{
+    for (unsigned i = 0; i < r->slots; i++)
+        if ((r->from >> i & 1) != 0 && is_in(&row->owners, r->owner[i].id))
+            return false;
+    return r->stage == RING_WRITE_BOTH && row->stage == RING_SETTLED;
+}
+
 void replica_members(struct replica *r, uint64_t epoch, const struct ring_row *row)
 {
     if (epoch < r->epoch || (epoch == r->epoch && !r->behind))
         return;
+    bool heir = inherits(r, row); /* what the move's targets have is all that is left */
     r->epoch = epoch;
     r->behind = false;
     members_set(r, row);
+    if (heir) {
+        r->fresh = false;
+        r->doubtful = !replica_sure(r);
+    }
     r->hurry_us = r->ops->now_us(r->ctx) + HURRY_US;
     r->told_us = 0;
     buffer_clear(&r->telling);

@@ -113,8 +113,6 @@ int replica_state_read(struct replica *r, struct slice state, uint64_t *ret_home
     r->doubtful = s.flags & STATE_DOUBTFUL;
     r->fresh = s.flags & STATE_FRESH;
     r->recall.needed = s.flags & STATE_RECALLS;
-    if (s.id != r->id)
-        return ST_PROTOCOL;
     r->actor = s.actor;
     r->life = s.life;
     r->lost_to = s.lost_to;

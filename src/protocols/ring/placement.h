@@ -45,7 +45,16 @@ struct placement_row {
 struct ring_dead {
     bool (*is)(const void *ctx, uint64_t node);
     const void *ctx;
+    bool (*takes_nothing)(const void *ctx,
+                          uint64_t node); /* dead or unable to write; may be NULL */
 };
+
+/* The opinion for a set that a move leads to. A member that can't write may still give rows. */
+static inline struct ring_dead ring_dead_targets(struct ring_dead dead)
+{
+    dead.is = dead.takes_nothing != NULL ? dead.takes_nothing : dead.is;
+    return dead;
+}
 
 static inline bool ring_is_dead(struct ring_dead dead, uint64_t node)
 {

@@ -145,21 +145,41 @@ void group_end(struct group *g)
     group_scrub_end(g);
 }
 
+static void halt(struct group *g, int st)
+{
+    g->state = GROUP_STOPPED;
+    g->error = st;
+    g->of->counters.stopped++;
+    g->log.unfit = true; /* for ever: so its entries need not be kept to know it */
+    group_log_write_state(&g->log, &g->shard->batch, true);
+    group_end(g);
+}
+
 void group_stop(struct group *g, int st, const char *why)
 {
     if (g->state != GROUP_RUNNING)
         return;
-    g->state = GROUP_STOPPED;
-    g->error = st;
-    g->of->counters.stopped++;
     log_event(LOG_ERROR, "group_stopped",
               "group=%" PRIu32 " replica=%" PRIu64 " error=%s why=%s do=%s", g->id,
               g->log.state.replica, status_text(st), why,
               "check the disk of this node: the replica is rebuilt from the others, unless this "
               "log says cold_tier_unwritable");
-    g->log.unfit = true; /* for ever: so its entries need not be kept to know it */
-    group_log_write_state(&g->log, &g->shard->batch, true);
-    group_end(g);
+    halt(g, st);
+}
+
+bool group_always_alone(const struct group *g)
+{
+    return g->always_alone && g->state == GROUP_RUNNING;
+}
+
+void group_outdated(struct group *g)
+{
+    CHECK(g->state == GROUP_RUNNING);
+    log_event(LOG_WARNING, "group_outdated", "group=%" PRIu32 " replica=%" PRIu64 " text=%s", g->id,
+              g->log.state.replica,
+              "the data directory is a copy from when this was the only replica: it is rebuilt "
+              "from the others, and what it has accepted since the start is lost");
+    halt(g, ST_CORRUPT);
 }
 
 /* A part of the log is written forward; what it waits for brings the next pass. */

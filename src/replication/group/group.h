@@ -220,6 +220,10 @@ void group_release(struct group *g, struct group_hold *h);
  * when nothing is known of its clock. */
 bool group_clock_fits(const struct group *g, uint64_t node);
 
+/* Whether it runs, and has been its group's only voter since it was opened or created here. */
+bool group_always_alone(const struct group *g);
+/* The group has gone on without this replica, which is an older copy: it stops. */
+void group_outdated(struct group *g);
 /* Who read a row and found it damaged says so: the replica stops. */
 void group_damaged(struct group *g, int st);
 /* The next start counts all that is applied here as committed, also while no other replica is

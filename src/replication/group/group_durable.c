@@ -19,14 +19,15 @@ void group_written(struct group *g, const struct log_record *record, uint64_t en
     groups_busy(g->of, g);
 }
 
-/* A single-member group follows the node's fsync policy. Other groups sync before they answer. */
+/* A partition with a single member follows the node's fsync policy. Other groups sync before they
+ * answer. So does the cluster log in any case, since other nodes act on its states. */
 bool group_must_sync(const struct group *g)
 {
     const struct raft_config *config = raft_config(g->raft);
     if (PLANTED(vote_not_synced))
         return false;
     return g->shard->node->commit_on_sync || g->sync_first || config->count != 1 ||
-           config->members[0].id != g->log.state.replica;
+           config->members[0].id != g->log.state.replica || g->id == g->shard->node->partitions;
 }
 
 /* A configuration and the entries before it must be synced, whatever the policy. After a group

@@ -148,14 +148,15 @@ struct group {
     bool leads, doomed; /* doomed: destroyed, while work is under way */
     bool sync_first;    /* a group of one that takes in others: from now on as if it were more */
     bool clock_wanted;
-    bool loaded;        /* entries were read back */
-    bool resting;       /* the disk failed to read: tried again at the next upkeep */
-    bool pressed;       /* the table has no room for what is to be applied */
-    bool held;          /* nothing is proposed: group_hold.c */
-    bool pinning;       /* the last transfer was begun by group_transfer_pinned() */
-    bool transferred;   /* a transfer of this leadership was begun */
-    uint16_t trial;     /* upkeeps that are left of this leadership's trial: group_trial.h */
-    uint32_t rows_used; /* group_take_rows_used() */
+    bool loaded;          /* entries were read back */
+    bool resting;         /* the disk failed to read: tried again at the next upkeep */
+    bool pressed;         /* the table has no room for what is to be applied */
+    bool held;            /* nothing is proposed: group_hold.c */
+    bool always_alone;    /* group_always_alone() */
+    bool pinning : 1;     /* the last transfer was begun by group_transfer_pinned() */
+    bool transferred : 1; /* a transfer of this leadership was begun */
+    uint16_t trial;       /* upkeeps that are left of this leadership's trial: group_trial.h */
+    uint32_t rows_used;   /* group_take_rows_used() */
     /* Of unapplied entries in memory: group_backlog_shed(). 32 bits keep an idle replica below
      * 1 KiB. */
     uint32_t backlog_bytes;
@@ -216,7 +217,10 @@ struct groups {
     uint64_t synced_lsn;   /* seen */
     uint32_t heartbeat_ms; /* at the default election timeout */
     bool retime;           /* the limits changed, and the replicas are yet to be told */
-    uint64_t read_last;    /* number given to a read */
+    bool regate;           /* the same for the gate */
+    uint8_t gate;          /* enum groups_gate */
+    uint64_t frame_epoch;
+    uint64_t read_last; /* number given to a read */
     struct group_log_owner log_owner;
     uint64_t step_us;          /* the time of steps, while many are made at once; 0: the clock's */
     uint32_t waited_ms;        /* the current frame had arrived this long before step_us */
@@ -288,6 +292,7 @@ void groups_send(struct groups *gs, uint64_t node, const struct raft_message *me
 /* Whether `bytes` more may go into the batch; writes it first when it is full. */
 bool groups_room(struct groups *gs, uint64_t bytes);
 
+void groups_show_replica(struct groups *gs, uint32_t place, uint64_t id); /* node_part.replica */
 struct group *groups_doomed(struct groups *gs, uint32_t id); /* destroyed, its end not synced yet */
 void groups_timer(struct groups *gs, uint64_t due_us);       /* a turn is run then */
 

@@ -15,6 +15,7 @@
 static int core_create(struct group *g, bool fresh)
 {
     const struct group_log_state *s = &g->log.state;
+    const struct groups_cluster *of = g->of->options.of;
     struct raft_start start = {
         .group = g->id,
         .id = s->replica,
@@ -33,6 +34,8 @@ static int core_create(struct group *g, bool fresh)
     };
     int st = 0;
     group_log_config(&g->log, &start.config);
+    /* A copy that lacks the replica begins it again, under the id that it had. */
+    start.doubts = of != NULL && (!fresh || start.config.count == 0 || of->unverified(g->shard));
     if (start.commit > group_log_last(&g->log))
         st = ST_CORRUPT; /* committed entries are missing from the log */
     if (st == 0)
@@ -41,6 +44,8 @@ static int core_create(struct group *g, bool fresh)
         st = group_log_restore(&g->log, g->raft);
     if (st != 0)
         return st;
+    groups_show_replica(g->of, g->id, s->replica);
+    g->always_alone = raft_quorum_alone(g->raft);
     g->commit = g->applied; /* the core reports any higher commit index */
     /* A quorum keyspace may have been at this place before. */
     engine_keep_deleted(g->shard->engine, g->partition, TIER_PURGE_ALL);

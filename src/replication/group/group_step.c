@@ -126,6 +126,7 @@ static void act(struct group *g, const struct raft_action *a)
         act_role(g);
         break;
     case RAFT_ACTION_CONFIG:
+        g->always_alone &= raft_quorum_alone(g->raft);
         break;
     case RAFT_ACTION_SNAPSHOT_READ:
         group_export_snapshot(g, a->snapshot_read.to, a->snapshot_read.stream,

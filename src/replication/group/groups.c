@@ -49,6 +49,13 @@ static bool link_is_full(const struct raft_links *links, uint64_t node)
     return bytes != 0 && bytes > shares_limit(s->node, SHARE_LINK_BACKLOG);
 }
 
+static void link_rivals(const struct raft_links *links, uint32_t group,
+                        struct raft_config *ret_rivals)
+{
+    const struct groups *gs = container_of(links, struct groups, links);
+    gs->options.of->rivals(gs->shard, group, ret_rivals);
+}
+
 int groups_create(const struct groups_options *options, struct groups **ret_groups)
 {
     struct shard *s = options->shard;
@@ -59,6 +66,8 @@ int groups_create(const struct groups_options *options, struct groups **ret_grou
     gs->excuses.busy_us = busy_us;
     gs->options.limits.excuses = &gs->excuses;
     gs->links.is_full = link_is_full;
+    gs->links.rivals = options->of != NULL ? link_rivals : NULL;
+    gs->options.limits.own_bar_group = s->node->partitions;
     gs->options.limits.links = &gs->links;
     gs->shard = s;
     gs->heartbeat_ms = options->limits.heartbeat_ms;
@@ -268,6 +277,7 @@ int groups_destroy(struct groups *gs, uint32_t group)
     if (!groups_room(gs, 0))
         return ST_NOSPACE;
     g->doomed = true;
+    groups_show_replica(gs, group, 0);
     groups_note_gone(gs, g);
     group_end(g);
     group_log_write_end(&g->log, &gs->shard->batch);
@@ -292,6 +302,12 @@ static void doomed_free(struct groups *gs)
         groups_note_durable(gs, g);
         group_free(g);
     }
+}
+
+void groups_show_replica(struct groups *gs, uint32_t place, uint64_t id)
+{
+    if (place < gs->shard->node->places)
+        __atomic_store_n(&gs->shard->node->parts[place].replica, id, __ATOMIC_RELAXED);
 }
 
 struct group *groups_doomed(struct groups *gs, uint32_t id)
@@ -359,11 +375,34 @@ void groups_set_timeout(struct groups *gs, uint32_t election_ms)
     groups_pairs_break(gs); /* bound followers have stored the former promise */
 }
 
-void groups_set_gate(struct groups *gs, bool closed)
+void groups_set_gate(struct groups *gs, unsigned gate)
 {
-    uint32_t only = closed ? gs->shard->node->partitions : 0;
-    gs->retime |= gs->options.limits.only_group != only;
-    gs->options.limits.only_group = only;
+    struct raft_limits *l = &gs->options.limits;
+    gs->retime |= ((gs->gate ^ gate) & (GROUPS_GATE_PARTITIONS | GROUPS_GATE_SHUT)) != 0;
+    gs->regate |= gs->gate != gate;
+    gs->gate = (uint8_t)gate;
+    l->bar = gate & (GROUPS_GATE_PARTITIONS | GROUPS_GATE_SHUT) ? RAFT_BAR_ALL
+             : gate & GROUPS_GATE_SOLE                          ? RAFT_BAR_SOLE_VOTERS
+                                                                : RAFT_BAR_NONE;
+    l->own_bar = gate & GROUPS_GATE_SHUT       ? RAFT_BAR_ALL
+                 : gate & GROUPS_GATE_SOLE_LOG ? RAFT_BAR_SOLE_VOTERS
+                                               : RAFT_BAR_NONE;
+}
+
+/* A candidate may still win after the gate was shut, so each turn looks for leaders. */
+static void regate(struct groups *gs)
+{
+    bool is_shut = gs->gate & GROUPS_GATE_SHUT;
+    if (likely(!gs->regate))
+        return;
+    gs->regate = is_shut;
+    for (unsigned i = 0; i < gs->count; i++) {
+        struct group *g = gs->sorted[i];
+        if (g->state == GROUP_RUNNING && g->leads && is_shut)
+            group_step(g, &(struct raft_event){.type = RAFT_RESIGN});
+        else if (g->state == GROUP_RUNNING)
+            heap_update(&gs->due, &g->due, raft_due_us(g->raft));
+    }
 }
 
 static void retime(struct groups *gs)
@@ -530,6 +569,7 @@ void groups_turn(struct groups *gs)
     }
     gs->in_turn = true;
     retime(gs);
+    regate(gs);
     quorums_turn(gs);
     doomed_free(gs);
     groups_clears_turn(gs);

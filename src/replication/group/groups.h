@@ -49,6 +49,10 @@ struct groups_cluster {
     /* Asks the other owners to prefer another leader to this replica, for some seconds. */
     void (*tell_backlog)(const struct shard *s, unsigned place);
     bool (*hands_over)(const struct shard *s, struct group *g); /* group_transfer_to_fit() */
+    /* This node has started, and may lack replicas that it had. */
+    bool (*unverified)(const struct shard *s);
+    /* as in struct raft_links */
+    void (*rivals)(const struct shard *s, uint32_t place, struct raft_config *ret_rivals);
 };
 
 /* If some replica is damaged, slow or has a backlog, begins a transfer to the best one that is
@@ -126,10 +130,17 @@ void groups_tell(struct groups *gs, uint64_t node, const struct raft_message *me
 bool groups_tell_behind(struct groups *gs, uint64_t node, const struct raft_message *message);
 void groups_set_epoch(struct groups *gs, uint64_t epoch); /* what frames say of the map */
 uint64_t groups_epoch_heard(const struct groups *gs);     /* the highest in frames of others */
+uint64_t groups_frame_epoch(const struct groups *gs);     /* that of the frame being read */
 /* The cluster's election timeout (node/timing.h). From the shard's thread, also between turns. */
 void groups_set_timeout(struct groups *gs, uint32_t election_ms);
-/* While it is closed, no replica of a partition stands for election. Like groups_set_timeout(). */
-void groups_set_gate(struct groups *gs, bool closed);
+/* Which replicas do not stand for election, a bit each. */
+enum groups_gate {
+    GROUPS_GATE_PARTITIONS = 1, /* all but the cluster log's */
+    GROUPS_GATE_SOLE = 2,       /* those that are their partitions' only voters */
+    GROUPS_GATE_SOLE_LOG = 4,   /* the cluster log's, if it is the only voter */
+    GROUPS_GATE_SHUT = 8,       /* all; leaders resign, and no replica gets Raft's messages */
+};
+void groups_set_gate(struct groups *gs, unsigned gate); /* like groups_set_timeout() */
 /* The cluster's id when it was 0 at groups_create(). */
 void groups_set_cluster(struct groups *gs, uint64_t cluster);
 

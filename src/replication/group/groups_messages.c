@@ -63,6 +63,11 @@ uint64_t groups_epoch_heard(const struct groups *gs)
     return gs->epoch_heard;
 }
 
+uint64_t groups_frame_epoch(const struct groups *gs)
+{
+    return gs->frame_epoch;
+}
+
 void groups_set_cluster(struct groups *gs, uint64_t cluster)
 {
     CHECK(gs->options.cluster == 0 || gs->options.cluster == cluster);
@@ -205,7 +210,8 @@ static void message_in(struct groups *gs, uint64_t from, const struct raft_messa
     struct group *g = groups_find(gs, message->group);
     uint64_t bytes = message->code == MESSAGE_APPEND ? message->append.entries.bytes.len : 0;
     gs->counters.messages_in++;
-    if (g == NULL || g->state != GROUP_RUNNING || message->to != g->log.state.replica) {
+    if (g == NULL || g->state != GROUP_RUNNING || message->to != g->log.state.replica ||
+        (gs->gate & GROUPS_GATE_SHUT)) {
         gs->counters.dropped_group++;
         return;
     }
@@ -312,6 +318,7 @@ void groups_message_queued(struct groups *gs, struct slice bytes, uint64_t arriv
         return;
     }
     gs->counters.frames_in++;
+    gs->frame_epoch = frame.head.epoch;
     if (frame.head.epoch > gs->epoch_heard)
         gs->epoch_heard = frame.head.epoch;
     if (gs->options.epoch != NULL)

@@ -154,6 +154,7 @@ static void open_empty(struct quorum *q)
     if (q->clears)
         return;
     engine_keep_deleted(e, (uint16_t)q->place, 0);
+    groups_show_replica(q->of, q->place, q->id);
     replica_open(q, 0, 0, slice_make(NULL, 0));
 }
 
@@ -195,8 +196,11 @@ void quorum_open(struct quorum *q)
             quorums_note_clear(q->of->quorums, q->place); /* no state, or an unreadable one */
         return;
     }
-    if (state.len > 0 && id == q->id) {
+    /* A new cluster also takes rows that the former one had given up (ring_map_alone()). */
+    bool adopts = id != 0 && q->of->anew != 0 && q->id == q->of->anew + q->place;
+    if (state.len > 0 && (id == q->id || adopts)) {
         uint64_t bound = record.counter == QUORUM_STATE_BOUND ? record.stamp : 0;
+        groups_show_replica(q->of, q->place, q->id);
         replica_open(q, bytes_get_u64(copy.data), bound, state);
         return;
     }

@@ -119,6 +119,7 @@ void quorums_destroy(struct groups *gs, uint32_t place)
     if (q == NULL || q->ends)
         return;
     q->ends = true;
+    groups_show_replica(gs, place, 0);
     quorum_busy(q);
 }
 

@@ -96,7 +96,8 @@ struct node_part {
     /* For which node deletes since a moment (wall time) stay on disk; when that was said last, and
      * since when this node's replica says it; 0: it does not. */
     uint64_t kept_for, kept_ms, kept_us, keeps_us;
-    uint64_t blank; /* 1: this node is an owner, and its replica never had any of the data */
+    uint64_t replica; /* the id of this node's replica, once its rows are found; 0: none */
+    uint64_t blank;   /* 1: this node is an owner, and its replica never had any of the data */
     /* Of the comparison of its replicas' rows (group/groups_scrub.c). */
     uint64_t scrub_leads;    /* 1: of MODE quorum, and the replica here is to lead that */
     uint64_t scrub_wanted;   /* asked for: it is tried, or told to who leads it, so often yet */
@@ -120,6 +121,7 @@ struct node_part {
     struct node_recovery {        /* cluster/driver/cluster_recovery.c; of its shard alone */
         uint64_t applied, stalls; /* at the last report; reports since a write was applied */
         uint64_t healed_ms;       /* when damaged rows were last dropped; wall time */
+        bool diverged;            /* at the last report */
     } recovery;
 };
 
@@ -141,7 +143,8 @@ enum node_scrub_here { NODE_SCRUB_ELSEWHERE, NODE_SCRUB_UNTOLD, NODE_SCRUB_TOLD 
 struct node_snapshot {
     void (*done)(struct node_snapshot *snapshot, int st);
     struct shard *home;
-    char path[512]; /* where it was written, when st is 0 */
+    bool of_given_up; /* it has partitions that the cluster gave up, and is never pruned */
+    char path[512];   /* where it was written, when st is 0 */
 };
 
 /* Facts of the process and the commit log, for INFO and STATUS. 0 and "" where unknown. */
@@ -243,6 +246,8 @@ struct node {
     bool disk_hung;        /* atomic: node_disk_hung() */
     bool unwritable;       /* atomic: node_unwritable() */
     bool deleted;          /* atomic: node_deleted() */
+    bool renamed;          /* the data directory is no longer at its path; relaxed atomic */
+    bool has_given_up;     /* there is a snapshot of_given_up; relaxed atomic */
     bool etcd_deleted;     /* the store that the etcd port served is gone; relaxed atomic */
     uint8_t audit;         /* enum node_audit; relaxed atomic */
     uint8_t door;          /* enum node_door; relaxed atomic, as is: */

@@ -35,6 +35,7 @@ enum recovery_kind {
     RECOVERY_ONE_COPY,   /* `node` has damaged rows, and `other` is the only live owner without */
     RECOVERY_MOVE_WAITS, /* a move would take the last whole copy from `node` */
     RECOVERY_OUTPACED,   /* `node` copies `sent` bytes a second, and clients write `total` */
+    RECOVERY_DIVERGED,   /* `node` has committed entries that the leader lacks */
     RECOVERY_KINDS
 };
 

@@ -49,7 +49,7 @@ static void describe(char error[DATADIR_ERROR_BYTES], const char *format, ...)
 static int sub_directory(const struct datadir *dir, const char *name, struct disk **ret_disk)
 {
     char path[1200];
-    snprintf(path, sizeof(path), "%s/%s", dir->path, name);
+    snprintf(path, sizeof(path), "%s/%s", dir->pinned, name);
     return disk_posix_open(path, true, ret_disk);
 }
 
@@ -454,7 +454,7 @@ static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
                      char error[DATADIR_ERROR_BYTES])
 {
     char path[1200], reason[512] = "";
-    snprintf(path, sizeof(path), "%s/rocks", dir->path);
+    snprintf(path, sizeof(path), "%s/rocks", dir->pinned);
     struct tier_rocks_options options = {
         .path = path,
         .cache_bytes = sizes->block_cache_bytes,
@@ -471,13 +471,14 @@ static int tier_open(struct datadir *dir, const struct config_sizes *sizes,
     if (stat(path, &info) == 0 && (info.st_mode & S_IRWXO) != 0 &&
         chmod(path, info.st_mode & ~(mode_t)S_IRWXO) < 0)
         log_event(LOG_WARNING, "data_not_private",
-                  "path=%s error=%s text=all accounts can read it: run chmod o= as its owner", path,
-                  status_text(status_from_errno(errno)));
+                  "path=%s/rocks error=%s text=all accounts can read it: run chmod o= as its owner",
+                  dir->path, status_text(status_from_errno(errno)));
     int st = cold_tier_open(&options, reason, sizeof(reason), &dir->tier);
     if (st == 0 && (st = disk_posix_open(path, false, &dir->tier_disk)) < 0)
         snprintf(reason, sizeof(reason), "%s", status_text(st));
+    disk_posix_unpin(reason, sizeof(reason));
     if (st < 0)
-        describe(error, "can't open the cold tier %s: %s%s", path, reason,
+        describe(error, "can't open the cold tier %s/rocks: %s%s", dir->path, reason,
                  st == ST_NOSPACE ? ". The disk is full: free some space, then start again" : "");
     return st;
 }
@@ -504,6 +505,7 @@ static int directory_lock(struct datadir *dir, char error[DATADIR_ERROR_BYTES])
                  directory_trouble(dir->path, st));
         return st;
     }
+    dir->pinned = disk_posix_pinned(dir->disk, dir->path);
     st = disk_posix_lock(dir->disk, DATADIR_LOCK_FILE, &dir->lock_fd);
     if (st == ST_LOCKED)
         describe(error, "data directory %s is in use by another process", dir->path);
@@ -534,7 +536,7 @@ int datadir_open(const struct settings *s, const struct config_sizes *sizes,
 {
     struct datadir dir = {.lock_fd = -1, .path = mem_strdup(s->data_dir)};
     int st = directory_lock(&dir, error);
-    bool room_short = st == 0 && ballast_drop(&dir.ballast, dir.disk, dir.path);
+    bool room_short = st == 0 && ballast_drop(&dir.ballast, dir.disk, dir.pinned);
     if (st == 0)
         st = identity_open(&dir, s, error);
     if (st == 0) {
@@ -594,7 +596,8 @@ int datadir_begin(struct datadir *dir, const struct settings *s, bool log_torn, 
 
 bool datadir_deleted(struct datadir *dir, bool log_deleted)
 {
-    if (log_deleted || disk_posix_lacks(dir->tier_disk, TIER_ROOT_FILE))
+    if (log_deleted || disk_posix_lacks(dir->tier_disk, TIER_ROOT_FILE) ||
+        disk_posix_subvolume_deleted(dir->tier_disk) || disk_posix_subvolume_deleted(dir->log_disk))
         __atomic_store_n(&dir->deleted, true, __ATOMIC_RELAXED);
     return __atomic_load_n(&dir->deleted, __ATOMIC_RELAXED);
 }
@@ -669,5 +672,6 @@ void datadir_close(struct datadir *dir)
         disk_posix_unlock(dir->lock_fd);
     disk_posix_close(dir->disk);
     free(dir->path);
+    free(dir->pinned);
     *dir = (struct datadir){.lock_fd = -1};
 }

@@ -42,7 +42,8 @@ struct datadir {
     struct synced_file *log_synced; /* may be NULL */
     struct ballast ballast;
     struct tier *tier;
-    char *path;
+    char *path;   /* as in the settings, for people: another directory may be there by now */
+    char *pinned; /* for all access to files: disk_posix_pinned() */
     unsigned partitions;
     uint64_t life; /* settled by datadir_begin(): groups_set_birth() (group/groups.h) */
     bool life_doubtful;
@@ -65,8 +66,8 @@ int datadir_open(const struct settings *s, const struct config_sizes *sizes,
                  struct tier_policy policy, unsigned cold_files, struct datadir *ret_dir,
                  char error[DATADIR_ERROR_BYTES]);
 /* Whether the cold tier was deleted since the start, or a call has said so of the log. A rename
- * does not count. Once true it stays true, and the identity is no longer saved: another server may
- * use the path by now. Any thread; it waits for the disk. */
+ * does not count. Once true it stays true, and the identity is no longer saved. Any thread; it
+ * waits for the disk. */
 bool datadir_deleted(struct datadir *dir, bool log_deleted);
 /* Before the log is opened in a way that may accept a loss. */
 int datadir_doubt(struct datadir *dir);

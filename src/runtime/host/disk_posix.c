@@ -4,11 +4,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/btrfs.h>
 #include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -17,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/buffer.h"
 #include "base/mem.h"
 #include "base/status.h"
 
@@ -417,6 +420,49 @@ bool disk_posix_lacks(struct disk *disk, const char *name)
 {
     struct stat info;
     return fstatat(disk_fd(disk), name, &info, 0) != 0 && errno == ENOENT;
+}
+
+bool disk_posix_subvolume_deleted(struct disk *disk)
+{
+    struct statfs fs;
+    struct btrfs_ioctl_get_subvol_info_args info;
+    return fstatfs(disk_fd(disk), &fs) == 0 && (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC &&
+           ioctl(disk_fd(disk), BTRFS_IOC_GET_SUBVOL_INFO, &info) != 0 && errno == ENOENT;
+}
+
+bool disk_posix_has_left(struct disk *disk, const char *path)
+{
+    struct stat own, there;
+    if (stat(path, &there) != 0)
+        return errno == ENOENT;
+    return fstat(disk_fd(disk), &own) == 0 &&
+           (own.st_ino != there.st_ino || own.st_dev != there.st_dev);
+}
+
+#define PINNED "/proc/self/fd/"
+
+char *disk_posix_pinned(struct disk *disk, const char *path)
+{
+    char pinned[sizeof(PINNED) + 16];
+    snprintf(pinned, sizeof(pinned), PINNED "%d", disk_fd(disk));
+    return mem_strdup(access(pinned, F_OK) == 0 ? pinned : path);
+}
+
+void disk_posix_unpin(char *text, size_t bytes)
+{
+    BUFFER_AUTO struct buffer out = {0};
+    char *rest = text, name[PATH_MAX];
+    for (char *at, *end; (at = strstr(rest, PINNED)) != NULL; rest = end) {
+        end = at + strlen(PINNED);
+        end += strspn(end, "0123456789");
+        snprintf(name, sizeof(name), "%.*s", (int)(end - at), at);
+        MEM_AUTO char *link = mem_strdup(name);
+        ssize_t len = readlink(link, name, sizeof(name));
+        buffer_append(&out, rest, (size_t)(at - rest));
+        buffer_append(&out, name, len > 0 ? (size_t)len : strlen(link));
+    }
+    buffer_append(&out, rest, strlen(rest) + 1);
+    snprintf(text, bytes, "%s", (const char *)out.data);
 }
 
 int disk_posix_duplicate(const struct disk_file *file)

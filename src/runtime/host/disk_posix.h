@@ -34,5 +34,15 @@ void disk_posix_reserve(struct disk *disk, void (*give)(void *ctx), void *ctx);
 uint64_t disk_posix_free_bytes(const char *path);
 /* Whether the open directory surely has no such file, wherever it has been moved. */
 bool disk_posix_lacks(struct disk *disk, const char *name);
+/* Whether the directory's btrfs subvolume was deleted. Its files then keep their names and links.
+ */
+bool disk_posix_subvolume_deleted(struct disk *disk);
+/* Whether `path` surely no longer leads to the open directory. */
+bool disk_posix_has_left(struct disk *disk, const char *path);
+/* Returns a path that leads to the open directory wherever it is moved, for code that works by
+ * path. Without /proc that is `path` itself. The caller frees it. */
+char *disk_posix_pinned(struct disk *disk, const char *path);
+/* Replaces each such path within the text by the directory's present name, for people. */
+void disk_posix_unpin(char *text, size_t bytes);
 /* Returns another descriptor of the file, which the caller closes, or -1. */
 int disk_posix_duplicate(const struct disk_file *file);

@@ -26,11 +26,35 @@
 #define NAMES_MAX      1000 /* tried for a new snapshot */
 #define PART_BYTES     (SNAPSHOT_DIR_PATH_BYTES + 32)
 #define OPEN_FILES_MAX 16
+#define MAKER_FILE     "torc.maker"
+#define UNFINISHED     ".tmp"
+#define GIVEN_UP       ".given-up"
 
 static const char *part(char out[PART_BYTES], const char *path, const char *name)
 {
     snprintf(out, PART_BYTES, "%s/%s", path, name);
     return out;
+}
+
+static bool write_maker(const char *path, uint64_t node)
+{
+    char name[PART_BYTES];
+    int fd = open(part(name, path, MAKER_FILE), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640);
+    bool written = fd >= 0 && write(fd, &node, sizeof(node)) == sizeof(node);
+    return fd >= 0 && close(fd) == 0 && written;
+}
+
+/* Without the file, the maker was killed before it had written anything, or is an older release. */
+static bool may_be_maker(const char *path, uint64_t node)
+{
+    char name[PART_BYTES];
+    uint64_t maker = 0;
+    int fd = open(part(name, path, MAKER_FILE), O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return errno == ENOENT;
+    bool is = read(fd, &maker, sizeof(maker)) == sizeof(maker) && maker == node;
+    close(fd);
+    return is;
 }
 
 static bool is_own(const char *path, uint64_t node, bool is_unfinished)
@@ -45,7 +69,8 @@ static bool is_own(const char *path, uint64_t node, bool is_unfinished)
         return false;
     int st = identity_load(disk, &id);
     disk_posix_close(disk);
-    return st == 0 ? id.node_id == node && id.actor == 0 : st == ST_NOTFOUND && is_unfinished;
+    return st == 0 ? id.node_id == node && id.actor == 0
+                   : st == ST_NOTFOUND && is_unfinished && may_be_maker(path, node);
 }
 
 /* --- removing --- */
@@ -80,6 +105,7 @@ static bool remove_snapshot(const char *path)
         return false;
     unlink(part(name, path, IDENTITY_FILE ".tmp"));
     unlink(part(name, path, IDENTITY_FILE));
+    unlink(part(name, path, MAKER_FILE));
     rmdir(path);
     return true;
 }
@@ -102,7 +128,7 @@ static void name_draft(struct snapshot_draft *draft, const char *parent, time_t 
     struct tm utc;
     strftime(name, sizeof(name), NAME_FORM, gmtime_r(&at, &utc));
     snprintf(draft->path, sizeof(draft->path), "%s/%s", parent, name);
-    snprintf(draft->temporary, sizeof(draft->temporary), "%s/%s.tmp", parent, name);
+    snprintf(draft->temporary, sizeof(draft->temporary), "%s/%s" UNFINISHED, parent, name);
 }
 
 int snapshot_dir_begin(const char *parent, uint64_t node, struct snapshot_draft *draft)
@@ -124,16 +150,30 @@ int snapshot_dir_begin(const char *parent, uint64_t node, struct snapshot_draft 
         }
         /* Checked only now: while this node holds the temporary name, no other takes the final. */
         draft->fd = lstat(draft->path, &info) < 0 ? lock_directory(draft->temporary) : -1;
-        if (draft->fd >= 0)
+        if (draft->fd < 0) {
+            rmdir(draft->temporary);
+            continue;
+        }
+        if (write_maker(draft->temporary, node))
             return 0;
-        rmdir(draft->temporary);
+        int st = snapshot_dir_end(draft, status_from_errno(errno));
+        if (st != ST_NOTFOUND) /* else a node on another host has removed the empty directory */
+            return st;
     }
     return ST_EXISTS;
 }
 
+void snapshot_dir_mark_given_up(struct snapshot_draft *draft)
+{
+    size_t len = strlen(draft->path);
+    snprintf(draft->path + len, sizeof(draft->path) - len, GIVEN_UP);
+}
+
 int snapshot_dir_end(struct snapshot_draft *draft, int status)
 {
-    if (status == 0 && rename(draft->temporary, draft->path) < 0)
+    char maker[PART_BYTES];
+    if (status == 0 && (unlink(part(maker, draft->temporary, MAKER_FILE)) < 0 ||
+                        rename(draft->temporary, draft->path) < 0))
         status = status_from_errno(errno);
     if (status < 0)
         remove_snapshot(draft->temporary);
@@ -144,7 +184,7 @@ int snapshot_dir_end(struct snapshot_draft *draft, int status)
 /* --- old ones --- */
 
 struct search {
-    const char *parent;
+    const char *parent, *pattern;
     uint64_t node;
     bool is_unfinished;
     struct buffer paths; /* sorted; SNAPSHOT_DIR_PATH_BYTES for each */
@@ -154,9 +194,8 @@ static void on_entry(void *ctx, const char *name)
 {
     struct search *s = ctx;
     char path[SNAPSHOT_DIR_PATH_BYTES] = "";
-    const char *pattern = s->is_unfinished ? NAME_PATTERN ".tmp" : NAME_PATTERN;
     snprintf(path, sizeof(path), "%s/%s", s->parent, name);
-    if (glob_match(slice_str(pattern), slice_str(name), false) &&
+    if (glob_match(slice_str(s->pattern), slice_str(name), false) &&
         is_own(path, s->node, s->is_unfinished))
         buffer_append(&s->paths, path, sizeof(path));
 }
@@ -175,9 +214,25 @@ static const char *found(const struct search *s, size_t i)
     return (const char *)s->paths.data + i * SNAPSHOT_DIR_PATH_BYTES;
 }
 
+static void tell_removed(const char *event, const char *path)
+{
+    char shown[SNAPSHOT_DIR_PATH_BYTES];
+    snprintf(shown, sizeof(shown), "%s", path);
+    disk_posix_unpin(shown, sizeof(shown));
+    log_event(LOG_NOTICE, event, "path=%s", shown);
+}
+
+bool snapshot_dir_has_given_up(const char *parent, uint64_t node)
+{
+    struct search s = {.parent = parent, .pattern = NAME_PATTERN GIVEN_UP, .node = node};
+    size_t count = search_run(&s);
+    buffer_free(&s.paths);
+    return count > 0;
+}
+
 void snapshot_dir_prune(const char *parent, const struct snapshot_draft *newest, unsigned keep)
 {
-    struct search s = {.parent = parent, .node = newest->node};
+    struct search s = {.parent = parent, .pattern = NAME_PATTERN, .node = newest->node};
     size_t count = search_run(&s), oldest = 0;
     while (oldest < count && strcmp(found(&s, oldest), newest->path) <= 0)
         oldest++;
@@ -186,14 +241,15 @@ void snapshot_dir_prune(const char *parent, const struct snapshot_draft *newest,
         if (!is_own(path, s.node, false)) /* a server may have started there meanwhile */
             continue;
         if (remove_snapshot(path))
-            log_event(LOG_NOTICE, "snapshot_removed", "path=%s", path);
+            tell_removed("snapshot_removed", path);
     }
     buffer_free(&s.paths);
 }
 
 void snapshot_dir_clean(const char *parent, uint64_t node)
 {
-    struct search s = {.parent = parent, .node = node, .is_unfinished = true};
+    struct search s = {
+        .parent = parent, .pattern = NAME_PATTERN UNFINISHED, .node = node, .is_unfinished = true};
     for (size_t i = 0, count = search_run(&s); i < count; i++) {
         const char *path = found(&s, i);
         int fd = lock_directory(path);
@@ -201,7 +257,7 @@ void snapshot_dir_clean(const char *parent, uint64_t node)
             continue;
         remove_snapshot(path);
         if (access(path, F_OK) < 0)
-            log_event(LOG_NOTICE, "snapshot_unfinished_removed", "path=%s", path);
+            tell_removed("snapshot_unfinished_removed", path);
         close(fd);
     }
     buffer_free(&s.paths);

@@ -2,6 +2,7 @@
 #include "rocks/rocks_reads.h"
 
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 #include <string>
 #include <utility>
@@ -17,13 +18,21 @@ namespace
 
 thread_local bool nowait;
 
-/* Succeeds only if the path is in the kernel's dentry cache. Always fails before Linux 5.12. */
+/* Succeeds only if the path is in the kernel's dentry cache. Always fails before Linux 5.12. The
+ * kernel follows no link of /proc that way, so such a path is resolved from its descriptor. */
 int open_cached(const char *name)
 {
+    static const char pinned[] = "/proc/self/fd/";
+    long dir = AT_FDCWD;
+    if (strncmp(name, pinned, sizeof(pinned) - 1) == 0) {
+        char *end;
+        dir = strtol(name + sizeof(pinned) - 1, &end, 10);
+        name = end + strspn(end, "/");
+    }
     struct open_how how = {};
     how.flags = O_RDONLY | O_CLOEXEC;
     how.resolve = RESOLVE_CACHED;
-    return (int)syscall(SYS_openat2, AT_FDCWD, name, &how, sizeof(how));
+    return (int)syscall(SYS_openat2, dir, name, &how, sizeof(how));
 }
 
 /* RocksDB retries a missing table with LevelDB's extension .ldb, and reports that name. Restore the

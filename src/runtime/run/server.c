@@ -1,6 +1,7 @@
 #include "run/server.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -21,6 +22,7 @@
 #include "command/front_state.h"
 #include "command/upkeep/sweep.h"
 #include "host/clock_kept.h"
+#include "host/disk_posix.h"
 #include "host/log_file.h"
 #include "host/machine.h"
 #include "host/notify.h"
@@ -77,7 +79,10 @@ static int policy_sync_log(void *ctx)
 
 static void policy_failed(void *ctx, int st, const char *why)
 {
-    tier_alarm_failed(&((struct server *)ctx)->alarm, st, why);
+    char text[DATADIR_ERROR_BYTES];
+    snprintf(text, sizeof(text), "%s", why);
+    disk_posix_unpin(text, sizeof(text));
+    tier_alarm_failed(&((struct server *)ctx)->alarm, st, text);
 }
 
 /* --- start: parts --- */
@@ -503,7 +508,20 @@ static void damage_look(struct server *server)
         flush_damaged |= atomic_load(&server->shared.threads[i]->flush_error) == ST_CORRUPT;
     bool unwritable = tier_alarm_look(&server->alarm, server->dir.tier, flush_damaged);
     __atomic_store_n(&server->shared.node->unwritable, unwritable, __ATOMIC_RELAXED);
-    tier_alarm_publish(&server->alarm, server->dir.path, server->shared.node);
+    tier_alarm_publish(&server->alarm, server->dir.pinned, server->shared.node);
+}
+
+static void rename_look(struct server *server)
+{
+    char path[PATH_MAX];
+    bool renamed = disk_posix_has_left(server->dir.disk, server->dir.path);
+    if (__atomic_exchange_n(&server->shared.node->renamed, renamed, __ATOMIC_RELAXED) || !renamed)
+        return;
+    snprintf(path, sizeof(path), "%s", server->dir.pinned);
+    disk_posix_unpin(path, sizeof(path));
+    log_event(LOG_WARNING, "data_dir_renamed",
+              "path=%s text=the server goes on in that directory, but a restart would use %s", path,
+              server->dir.path);
 }
 
 static void deletion_look(struct server *server)
@@ -512,8 +530,11 @@ static void deletion_look(struct server *server)
     if (now_ms < server->deletion_look_ms || node_deleted(server->shared.node))
         return;
     server->deletion_look_ms = now_ms + DELETION_LOOK_MS;
-    if (!datadir_deleted(&server->dir, committer_log_deleted(server->shared.committer)))
+    if (!datadir_deleted(&server->dir, committer_log_deleted(server->shared.committer))) {
+        rename_look(server);
+        server_snapshot_look(server);
         return;
+    }
     __atomic_store_n(&server->shared.node->deleted, true, __ATOMIC_RELAXED);
     log_event(
         LOG_ERROR, "data_dir_deleted",

@@ -120,6 +120,8 @@ void server_watch_stop(struct server *server); /* waits for the disk */
 
 /* server_snapshot.c */
 #define SNAPSHOT_PATH_MAX 1400
+/* Notices that the operator has deleted the snapshots of partitions that were given up. */
+void server_snapshot_look(struct server *server);
 void server_snapshot_parent(const struct server *server, char out[SNAPSHOT_PATH_MAX]);
 int server_snapshot(void *ctx, struct node_snapshot *request);
 void server_snapshot_clean(struct server *server); /* before the first one: what a kill has left */

@@ -40,7 +40,7 @@ struct room {
 static uint64_t free_and_passing(struct server *server, uint64_t free_bytes)
 {
     uint64_t with_bytes = free_bytes + tier_rocks_passing_bytes(server->dir.tier);
-    uint64_t later_bytes = disk_posix_free_bytes(server->dir.path); /* they may have gone */
+    uint64_t later_bytes = disk_posix_free_bytes(server->dir.pinned); /* they may have gone */
     return with_bytes > later_bytes ? with_bytes : later_bytes;
 }
 
@@ -59,7 +59,7 @@ static struct room look(struct server *server)
     uint64_t unflushed_bytes = unflushed_sum(server);
     uint64_t segment_bytes = (uint64_t)server->settings->log_segment_bytes;
     struct room r = {
-        .free_bytes = disk_posix_free_bytes(server->dir.path),
+        .free_bytes = disk_posix_free_bytes(server->dir.pinned),
         .kept_bytes = compact_bytes + 2 * unflushed_bytes + BALLAST_BYTES +
                       (compact_bytes < segment_bytes ? compact_bytes : segment_bytes),
         .work_bytes = compact_bytes + unflushed_bytes + BALLAST_BYTES,
@@ -125,7 +125,7 @@ static void lend(struct server *server, const struct room *r)
     lend_segment(server, r, datadir_cluster(&server->dir) != 0 ? freed : deleted);
     if (deleted && r->free_bytes < BALLAST_BYTES)
         ballast_lend(ballast);
-    if (disk_posix_free_bytes(server->dir.path) < BALLAST_BYTES &&
+    if (disk_posix_free_bytes(server->dir.pinned) < BALLAST_BYTES &&
         tier_rocks_recovers(server->dir.tier))
         ballast_lend(ballast);
     tier_rocks_keep_free(server->dir.tier, ballast->lent ? 0 : BALLAST_BYTES);

@@ -213,7 +213,22 @@ void server_snapshot_parent(const struct server *server, char out[SNAPSHOT_PATH_
     if (server->settings->snapshot_dir[0] != '\0')
         snprintf(out, SNAPSHOT_PATH_MAX, "%s", server->settings->snapshot_dir);
     else
-        snprintf(out, SNAPSHOT_PATH_MAX, "%s/snapshots", server->dir.path);
+        snprintf(out, SNAPSHOT_PATH_MAX, "%s/snapshots", server->dir.pinned);
+}
+
+static void find_given_up(struct server *server)
+{
+    char parent[SNAPSHOT_PATH_MAX];
+    server_snapshot_parent(server, parent);
+    __atomic_store_n(&server->shared.node->has_given_up,
+                     snapshot_dir_has_given_up(parent, datadir_identity(&server->dir).node_id),
+                     __ATOMIC_RELAXED);
+}
+
+void server_snapshot_look(struct server *server)
+{
+    if (__atomic_load_n(&server->shared.node->has_given_up, __ATOMIC_RELAXED))
+        find_given_up(server);
 }
 
 void server_snapshot_clean(struct server *server)
@@ -221,6 +236,7 @@ void server_snapshot_clean(struct server *server)
     char parent[SNAPSHOT_PATH_MAX];
     server_snapshot_parent(server, parent);
     snapshot_dir_clean(parent, datadir_identity(&server->dir).node_id);
+    find_given_up(server);
 }
 
 static int take(struct snapshot *snapshot)
@@ -229,18 +245,24 @@ static int take(struct snapshot *snapshot)
     char parent[SNAPSHOT_PATH_MAX];
     struct snapshot_draft draft = {0};
     struct disk *disk = NULL;
+    bool of_given_up = snapshot->request != NULL && snapshot->request->of_given_up;
     server_snapshot_parent(server, parent);
     int st = disk_posix_open(parent, true, &disk);
     if (st == 0)
         st = snapshot_dir_begin(parent, datadir_identity(&server->dir).node_id, &draft);
+    if (st == 0 && of_given_up)
+        snapshot_dir_mark_given_up(&draft);
     if (st == 0)
         st = snapshot_dir_end(&draft, fill(server, draft.temporary));
     if (st == 0)
         st = disk->ops->sync_dir(disk);
     const struct settings *s = __atomic_load_n(&server->shared.node->settings, __ATOMIC_ACQUIRE);
-    if (st == 0)
+    if (st == 0 && of_given_up)
+        find_given_up(server);
+    else if (st == 0)
         snapshot_dir_prune(parent, &draft, (unsigned)s->snapshot_keep);
     disk_posix_close(disk);
+    disk_posix_unpin(draft.path, sizeof(draft.path));
     if (strlen(draft.path) >= sizeof(snapshot->path))
         return ST_LIMIT;
     strcpy(snapshot->path, draft.path);

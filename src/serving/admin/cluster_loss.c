@@ -2,9 +2,9 @@
  * Until then, commands that need all keys are refused.
  *
  * ALL covers only the partitions for which no reachable member has data. A partition with a
- * surviving minority of replicas must be named explicitly, at a node that has one of them and
- * itself finds no leader. The replies then recommend CLUSTER REBUILD, which keeps that replica's
- * data.
+ * surviving minority of replicas, or a move's target, must be named explicitly, at a node that has
+ * one of them and itself finds no leader. The replies then recommend CLUSTER REBUILD, which keeps
+ * that replica's data.
  *
  * Without FORCE the command only lists the partitions. */
 #include <stdio.h>
@@ -22,7 +22,8 @@ static bool is_wanted(const struct cluster_facts *f, unsigned place, bool named)
     const struct ring_row *row = cluster_view_row(f->view, place);
     if (row == NULL)
         return false;
-    return cluster_row_gone(f, place, row) || (named && cluster_row_stuck(f, place, row));
+    return cluster_row_gone(f, place, row) ||
+           (named && (cluster_row_stuck(f, place, row) || cluster_row_abandoned(f, place, row)));
 }
 
 /* Parses the argument into an inclusive range of places. Returns false after an error reply. */
@@ -82,14 +83,7 @@ static void reply_lost(struct call *c, const struct cluster_facts *f, unsigned p
 /* Whether recreating the partition would drop a replica on a reachable node. */
 static bool has_survivor(const struct cluster_facts *f, unsigned place)
 {
-    const struct ring_row *row = cluster_view_row(f->view, place);
-    bool destroyed = row->stage == RING_CLEANUP && !cluster_view_quorum(f->view, place);
-    for (unsigned i = 0; row->stage != RING_REBUILD && i < row->other.count; i++) {
-        if (!destroyed && cluster_look_live(f->view, row->other.list[i].node) &&
-            !ring_set_has_node(&row->owners, row->other.list[i].node))
-            return true;
-    }
-    return !cluster_row_gone(f, place, row);
+    return !cluster_row_gone(f, place, cluster_view_row(f->view, place));
 }
 
 /* REBUILD and FORCE both need the cluster log. */

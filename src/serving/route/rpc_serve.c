@@ -14,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/mem.h"
+#include "cluster/view/cluster_outdated.h"
 #include "command/front_state.h"
 #include "group/group_large.h"
 #include "group/groups.h"
@@ -430,6 +431,15 @@ static void incoming_begin(struct incoming *in)
         incoming_answer(in);
 }
 
+/* Unlike answer_busy(), this waits for the link, which a node that has just started may lack. */
+static void incoming_refuse(struct incoming *in)
+{
+    for (unsigned i = 0; i < in->count; i++)
+        in->order[i]->request.outcome = SERVE_BUSY;
+    in->front->reach->answering++;
+    incoming_answer(in);
+}
+
 static void answer_busy(struct front *f, uint64_t from, const struct message_ask *m, unsigned count)
 {
     BUFFER_AUTO struct buffer body = {0};
@@ -502,7 +512,9 @@ void rpc_serve(struct front *f, uint64_t from, const struct raft_message *ask)
         in->told_us = front_now_us(f) - ASK_WORD_US / 2;
         r->queued++;
     }
-    if (m->until & ASK_UNTIL_PASS && front_now_us(f) < in->deadline.due_us && may_pass(in))
+    if (cluster_outdated_view(r->view, from, groups_frame_epoch(f->node->groups[f->shard->id])))
+        incoming_refuse(in);
+    else if (m->until & ASK_UNTIL_PASS && front_now_us(f) < in->deadline.due_us && may_pass(in))
         incoming_pass(in);
     else
         incoming_begin(in);

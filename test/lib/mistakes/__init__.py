@@ -6,6 +6,7 @@
     data.py       steps on keys and files: imports, exports, snapshots
     backups.py    steps on backup stores
     nodes.py      starts, stops, and changes of the cluster's members
+    outdated.py   nodes and directories with outdated state
     planted.py    harm that the checks must notice
     walk.py       the deck of steps and mistakes, the table of those that wait for a fix, and the program that runs a seed
 """

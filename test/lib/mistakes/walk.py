@@ -16,12 +16,12 @@ import traceback
 
 import crashes
 import names
-from mistakes import backups, checks, data, nodes, planted
+from mistakes import backups, checks, data, nodes, outdated, planted
 from mistakes.site import Site
 from mistakes.step import Step
 from report import Failure
 
-STEPS = data.STEPS + backups.STEPS + nodes.STEPS
+STEPS = data.STEPS + backups.STEPS + nodes.STEPS + outdated.STEPS
 HANDS = 6
 
 # The verbs of torc that have no step, and why.

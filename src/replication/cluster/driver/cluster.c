@@ -76,6 +76,8 @@ int cluster_create(const struct cluster_options *options, struct cluster **ret_c
     c->trust = c->id != 0 ? CLUSTER_STARTING : CLUSTER_CONFIRMED;
     c->origin = c->id != 0 ? CLUSTER_RESTARTED : CLUSTER_JOINED;
     c->unverified = c->id != 0 && !PLANTED(started_counts_at_once);
+    c->returned.listens =
+        options->may_be_copy && options->anew == 0 && (c->id != 0 || options->expect == 1);
     c->joins = options->join;
     c->founding = options->founding;
     c->clock_ok = true;
@@ -313,6 +315,10 @@ static void view_make(struct cluster *c)
     v->quorum_first = cluster_state_is_quorum(state, 0);
     const struct ring_map *map = cluster_state_map(state);
     v->removed = c->refused_by_many || (map != NULL && ring_map_removed(map, c->options.self));
+    v->said_removed = c->removed_by != 0 && !PLANTED(removed_node_goes_on);
+    v->unverified = c->unverified;
+    v->keeps_replicas = c->returned.keeps = cluster_return_keeps(c, state);
+    v->gate = (uint8_t)cluster_return_gate(c, v);
     v->trouble = v->removed ? NULL : look_fit(c, state);
     if (!v->removed)
         look_name(c, state);
@@ -425,6 +431,7 @@ void cluster_turn(struct cluster *c)
         return;
     inbox_take(c);
     cluster_machine_turn(c);
+    cluster_return_turn(c);
     publish_turn(c); /* before it is acted upon */
     cluster_lead_back_off(c);
     cluster_birth_turn(c);
@@ -453,7 +460,7 @@ void cluster_removed_for_good(struct cluster *c)
 {
     c->refused_by_many = true;
     c->heard_epoch = 0; /* what it may not take it does not hurry to ask for */
-    c->peer_news = true;
+    c->state_news |= !c->view->removed;
     cluster_wake(c);
 }
 

@@ -112,6 +112,7 @@ struct cluster_options {
     struct cluster_founding founding;
     uint64_t sizes_us;    /* how often partitions are measured, and told about; 0: never */
     bool probes;          /* it looks for slow members: cluster/driver/cluster_slow.h */
+    bool may_be_copy;     /* the setting accept-moved-data */
     bool join;            /* ask to be added, when somebody answers */
     const char *join_at;  /* at which addresses, for people; may be NULL */
     uint64_t anew;        /* as groups_set_anew() was told; 0: not founding anew */

@@ -122,24 +122,48 @@ void cluster_tell_state(struct cluster *c, uint64_t node)
         tell(c, node, &answer);
 }
 
-/* Who was away when it was removed may have writes to keyspaces of MODE quorum that no other node
- * has. Its rows stay as long as it goes by a state in which they are its own, and a start with
- * found-anew gives them back. Who was to leave has handed them over.
- *
- * After a start a voter goes by the last state that it knows to be committed, or by none. That may
- * be older than such a keyspace, so the new state says whether there is one. */
-static bool keeps_rows(const struct cluster *c, const struct ring_map *news)
+/* A node that was away when it was removed may have writes that no other node has. Its replicas
+ * stay as long as it goes by a state in which they are its own, and a start with found-anew gives
+ * them back. A node that knew that it was to leave has handed them over, unless they were given up.
+ */
+static bool keeps_rows(const struct cluster *c, const struct cluster_state *news)
 {
     const struct ring_map *map = cluster_state_map(cluster_newest(c));
     const struct ring_member *self = map != NULL ? ring_map_member(map, c->options.self) : NULL;
-    if (!ring_map_removed(news, c->options.self) ||
-        (map != NULL && ring_map_removed(map, c->options.self)) ||
-        (self != NULL && (self->state == RING_LEAVING || self->state == RING_REMOVING)))
+    if (!ring_map_removed(cluster_state_map(news), c->options.self) ||
+        (map != NULL && ring_map_removed(map, c->options.self)))
         return false;
-    for (unsigned layer = 0; layer < ring_map_layers(news); layer++)
-        if (ring_map_layer(news, layer)->mode == RING_QUORUM)
-            return true;
-    return false;
+    return self == NULL || self->state < RING_LEAVING || cluster_return_keeps(c, news);
+}
+
+/* Whether `later` has the higher epoch, but older voters. One log gives no such pair: a copy of a
+ * founder has made `later` on its own. */
+static bool is_forked(const struct cluster_state *later, const struct cluster_state *earlier)
+{
+    uint64_t later_voters, earlier_voters;
+    cluster_state_voters(later, &later_voters);
+    cluster_state_voters(earlier, &earlier_voters);
+    return cluster_state_epoch(later) >= cluster_state_epoch(earlier) &&
+           later_voters < earlier_voters && cluster_state_id(later) == cluster_state_id(earlier) &&
+           !PLANTED(outdated_log_leads);
+}
+
+/* Returns false unless one of the two nodes is such a copy. That one has to start empty. */
+static bool meets_fork(struct cluster *c, uint64_t from, const struct cluster_state *theirs)
+{
+    if (is_forked(theirs, cluster_newest(c))) {
+        cluster_tell_state(c, from);
+        c->heard_epoch = 0;
+        return true;
+    }
+    if (!is_forked(cluster_newest(c), theirs))
+        return false;
+    if (!c->refused_by_many)
+        cluster_say(c, "cluster_forked",
+                    "the data directory is an older copy, and the cluster was changed on it before "
+                    "the other members were found: remove this node, and let it join again empty");
+    cluster_removed_for_good(c);
+    return true;
 }
 
 static void on_state(struct cluster *c, uint64_t from, const struct message_cluster_state *m)
@@ -148,16 +172,19 @@ static void on_state(struct cluster *c, uint64_t from, const struct message_clus
     cluster_spread_heard(c, from, m->epoch);
     if (m->leader != 0)
         c->leader_hint = m->leader;
-    if (m->epoch <= c->newest_epoch || cluster_state_decode(m->state, &state) != 0)
+    bool is_newer = m->epoch > c->newest_epoch;
+    bool may_be_fork = cluster_group(c) != NULL && group_always_alone(cluster_group(c));
+    if ((!is_newer && !may_be_fork) || cluster_state_decode(m->state, &state) != 0)
         return;
     const struct ring_map *map = cluster_state_map(state);
     bool fits = cluster_state_id(state) == c->id && map != NULL &&
-                ring_map_partitions(map) == c->shard->node->partitions;
+                ring_map_partitions(map) == c->shard->node->partitions &&
+                !meets_fork(c, from, state) && is_newer;
     bool excluded = fits && cluster_reseed_excludes(c, state);
     fits = fits && !excluded && !cluster_reseed_refuses(c, state);
     if (fits)
         cluster_libraries_note(c->shard->node, state);
-    if (excluded || (fits && keeps_rows(c, map)))
+    if (excluded || (fits && keeps_rows(c, state)))
         cluster_removed_for_good(c);
     else if (fits)
         cluster_newest_take(c, m->state, cluster_state_epoch(state));
@@ -212,10 +239,16 @@ static uint64_t guess(struct cluster *c)
     return voters->list[c->ask_next++ % voters->count].node;
 }
 
+static bool leads_log(const struct cluster *c)
+{
+    return cluster_group(c) != NULL && group_leads(cluster_group(c)) &&
+           !cluster_return_log_behind(c);
+}
+
 static void ask(struct cluster *c, struct cluster_proposal *p)
 {
     struct group *g = cluster_group(c);
-    if (g != NULL && group_leads(g)) {
+    if (leads_log(c)) {
         p->entry.done = entry_done;
         p->asked = c->options.self;
         if (group_propose(g, &p->entry, buffer_slice(&p->command)) != 0)
@@ -353,7 +386,7 @@ static void on_propose(struct cluster *c, uint64_t from, const struct message_cl
     in->entry.done = inbound_done;
     list_push_back(&c->inbound, &in->link);
     c->inbound_count++;
-    if (g == NULL || !group_leads(g) || group_propose(g, &in->entry, m->command) != 0)
+    if (!leads_log(c) || group_propose(g, &in->entry, m->command) != 0)
         inbound_done(&in->entry, ST_CLOSED, slice_make(NULL, 0));
 }
 

@@ -409,6 +409,14 @@ static void keep_from_too_old(struct cluster *c)
         shard_finish_upgrade(c->shard, false);
 }
 
+/* Whether that cluster is the one that this node would found alone. Its directory is then a copy
+ * from before that, and it takes its place again as an outdated member (cluster_return.c). */
+static bool has_founded(const struct cluster *c, uint64_t cluster)
+{
+    const struct cluster_nodes self = {.count = 1, .list = {c->options.self}};
+    return c->options.expect == 1 && cluster == hash_of(c, HASH_CLUSTER, &self);
+}
+
 static void decide(struct cluster *c)
 {
     struct lone l = look(c);
@@ -422,7 +430,9 @@ static void decide(struct cluster *c)
         if (l.cluster != 0)
             part(c); /* gossip has taken it to be of that one */
         found_alone(c);
-    } else if (!c->found_wanted && meets_too_old(c))
+    } else if (has_founded(c, l.cluster))
+        found_alone(c);
+    else if (!c->found_wanted && meets_too_old(c))
         keep_from_too_old(c);
     else if (l.cluster != 0 && !c->has_data && l.partitions != c->shard->node->partitions)
         obstacle(c, "the cluster has another number of partitions: give this node the same "
@@ -705,8 +715,8 @@ void cluster_birth_recovered(struct cluster *c)
         c->founders.count > 0 && c->promise_birth != groups_birth(cluster_groups(c));
     c->has_data = c->id == 0 && data_here(c);
     c->found_wanted = phase == CLUSTER_ALONE && o->expect == 1;
-    c->grouped =
-        c->id != 0 || (!c->has_data && (o->join || o->expect > 1 || c->founders.count > 1));
+    c->grouped = c->id != 0 || c->returned.listens ||
+                 (!c->has_data && (o->join || o->expect > 1 || c->founders.count > 1));
     if (c->id == 0 && c->has_data && o->expect > 1)
         obstacle(c, "this node has data of its own: it can't bootstrap a cluster with others, but "
                     "they can join it");

@@ -462,7 +462,7 @@ static bool member_news(struct cluster *c, const struct cluster_known *k, struct
     if (cluster_state_member(s, k->peer.node) != NULL)
         return !cluster_peer_too_old(&k->peer) && update(s, k, out);
     bool founds = ring_set_has_node(cluster_state_voters(s, &epoch), k->peer.node);
-    if (!founds && !placed(s))
+    if (!founds && (!placed(s) || !cluster_return_admits(c)))
         return false;
     add(k, out);
     return true;
@@ -545,8 +545,9 @@ static uint64_t hash_dead(const struct cluster_state *s, const struct cluster_li
     uint64_t hash = limits->dead_learners.count;
     const struct cluster_member *members = cluster_state_members(s, &count);
     for (unsigned i = 0; i < count; i++)
-        if (ring_is_dead(limits->dead, members[i].id))
-            hash = hash_bytes(hash, &members[i].id, sizeof(members[i].id));
+        if (ring_is_dead(ring_dead_targets(limits->dead), members[i].id))
+            hash = hash_bytes(hash + ring_is_dead(limits->dead, members[i].id), &members[i].id,
+                              sizeof(members[i].id));
     return hash;
 }
 
@@ -699,7 +700,8 @@ void cluster_drive_turn(struct cluster *c)
     if (!held)
         replica_turn(c);
     struct group *g = cluster_group(c);
-    if (held || g == NULL || !group_leads(g)) {
+    if (held || g == NULL || !group_leads(g) || c->view->gate == GROUPS_GATE_SHUT ||
+        cluster_return_log_behind(c)) {
         c->led_us = 0;
         return;
     }

@@ -145,6 +145,45 @@ static enum groups_fit fit(const struct shard *s, uint64_t node)
     return m != NULL && (m->features & release) ? GROUPS_FIT_LOG : GROUPS_FIT_ALL;
 }
 
+static bool unverified(const struct shard *s)
+{
+    return s->view != NULL && s->view->unverified;
+}
+
+static void add_rivals(const struct shard *s, uint32_t place, const struct ring_row *row,
+                       const struct ring_set *set, struct raft_config *rivals)
+{
+    const struct env_ops *ops = s->env->ops;
+    for (const struct ring_replica *r = set->list; r < set->list + set->count; r++) {
+        const struct cluster_member *m = cluster_state_member(s->view->state, r->node);
+        bool is_replaced =
+            (m != NULL && r->id <= m->lost_below) || ring_set_replica(&row->other, r->node) > r->id;
+        bool can_lead = !is_replaced && there(s, r->node) && !gone(s, r->node) &&
+                        !cluster_heal_unfit(s, place, r->node);
+        if (r->node != s->view->self && can_lead && ops->link != NULL &&
+            ops->link(s->env, r->node) != 0)
+            raft_config_set(rivals, r->id, r->node, RAFT_VOTER);
+    }
+}
+
+/* A view that is older than this node's replica says nothing of its group. A rebuild compares the
+ * survivors' logs by itself. */
+static void rivals(const struct shard *s, uint32_t place, struct raft_config *ret_rivals)
+{
+    struct ring_row log = {0};
+    if (state_of(s) == NULL || __atomic_load_n(&s->node->parts[place].replica, __ATOMIC_RELAXED) >
+                                   cluster_state_replica_last(s->view->state))
+        return;
+    log.owners = *cluster_state_voters(s->view->state, &log.epoch);
+    const struct ring_row *row =
+        place == s->node->partitions ? &log : cluster_view_row(s->view, place);
+    if (row == NULL || row->stage == RING_REBUILD)
+        return;
+    add_rivals(s, place, row, &row->owners, ret_rivals);
+    if (row->stage == RING_JOINT)
+        add_rivals(s, place, row, &row->other, ret_rivals);
+}
+
 const struct groups_cluster cluster_of_groups = {
     .members = members,
     .draining = draining,
@@ -164,4 +203,6 @@ const struct groups_cluster cluster_of_groups = {
     .fit = fit,
     .tell_backlog = cluster_heal_tell_backlog,
     .hands_over = cluster_heal_hands_over,
+    .unverified = unverified,
+    .rivals = rivals,
 };

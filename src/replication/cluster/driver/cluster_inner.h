@@ -10,6 +10,7 @@
  *   cluster_ask.c      commands brought to the log, states brought to who lacks them
  *   cluster_spread.c   whether the others have a state
  *   cluster_trust.c    whether this node's state is current
+ *   cluster_return.c   what it may do when the cluster has gone on without it
  *   cluster_floor.c    switches on the features that the gate waits for
  *   cluster_drive.c    what the log's leader proposes; the log's own replicas
  *   cluster_votes.c    which of the log's voters do not work
@@ -181,6 +182,7 @@ struct cluster {
     struct engine_wait load;
     struct buffer newest;
     uint64_t newest_epoch;
+    uint64_t log_epoch;    /* of the state that its row last had; UINT64_MAX: not known */
     uint64_t stored_epoch; /* the row has it, where there is no replica of the log */
     uint64_t stored_index; /* of the partition, after that write */
 
@@ -222,6 +224,14 @@ struct cluster {
         unsigned doublings; /* of its timeout */
         uint64_t epoch;     /* of its answer; 0: none */
     } probe;
+
+    struct { /* cluster_return.c */
+        bool listens, keeps;
+        uint64_t listens_until_us;
+        uint64_t admits_us; /* no node is admitted before then; 0: none has asked */
+        uint64_t save_us;   /* the next snapshot is not before then */
+        struct node_snapshot snapshot;
+    } returned;
 
     struct { /* cluster_floor.c */
         struct cluster_proposal proposal;
@@ -408,6 +418,17 @@ void cluster_spread_turn(struct cluster *c);
 /* --- cluster_trust.c --- */
 
 void cluster_trust_turn(struct cluster *c);
+
+/* --- cluster_return.c --- */
+
+void cluster_return_turn(struct cluster *c);
+unsigned cluster_return_gate(const struct cluster *c, const struct cluster_view *view);
+/* Whether the log's only voter is here, and may be an older copy: it must take no command. */
+bool cluster_return_log_behind(const struct cluster *c);
+/* Whether the log's leader may admit a node now. Call it only when one asks. */
+bool cluster_return_admits(struct cluster *c);
+/* Whether this node has to keep its replicas when it goes by that state. */
+bool cluster_return_keeps(const struct cluster *c, const struct cluster_state *news);
 
 /* --- cluster_floor.c --- */
 

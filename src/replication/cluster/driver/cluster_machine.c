@@ -95,6 +95,7 @@ static void machine_apply(struct group_machine *machine, struct group_apply *app
     if (cluster_state_epoch(c->log) == before)
         return;
     c->applied = true;
+    c->log_epoch = cluster_state_epoch(c->log);
     BUFFER_AUTO struct buffer bytes = {0};
     cluster_state_encode(&bytes, c->log);
     cluster_mark_directory(c, c->log);
@@ -109,6 +110,7 @@ static void machine_loaded(struct group_machine *machine, struct group *group)
     cluster_state_free(c->log);
     c->log = NULL;
     c->load_wanted = true;
+    c->log_epoch = UINT64_MAX;
     c->stored_epoch = 0;
     cluster_wake(c);
 }
@@ -138,9 +140,12 @@ static void load(struct cluster *c)
         return;
     }
     c->load_wanted = false;
+    if (st == ST_NOTFOUND || (st == 0 && !record_live(&record, 0)))
+        c->log_epoch = 0;
     if (st != 0 || !record_live(&record, 0) || cluster_state_decode(record.value, &state) != 0)
         return;
     cluster_libraries_note(c->shard->node, state);
+    c->log_epoch = cluster_state_epoch(state);
     cluster_newest_take(c, record.value, cluster_state_epoch(state));
     cluster_state_free(state);
 }
@@ -195,6 +200,7 @@ void cluster_machine_init(struct cluster *c)
         .loaded = machine_loaded,
     };
     c->load_wanted = true;
+    c->log_epoch = UINT64_MAX;
 }
 
 void cluster_machine_free(struct cluster *c)

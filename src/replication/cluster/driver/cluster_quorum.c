@@ -97,7 +97,7 @@ bool cluster_quorum_look(struct cluster_shard *cs, unsigned place)
     if (row == NULL || quorum_id(q) != own) {
         quorum_keep_rows(q, keeps_rows(cs, place, row));
         /* Keep a replica that is newer than this view. */
-        if (quorum_id(q) <= cluster_state_replica_last(view->state))
+        if (quorum_id(q) <= cluster_state_replica_last(view->state) && !view->keeps_replicas)
             quorums_destroy(gs, place);
         return false;
     }

@@ -2,6 +2,7 @@
  * a leader its followers' copies and its stalled writes, and a damaged replica whether it can heal.
  * It does so once a second while it has notes, and once more when they end. A quorum replica has no
  * leader, so it reports itself that it refuses writes. */
+#include "base/logger.h"
 #include "base/status.h"
 #include "cluster/driver/cluster_heal.h"
 #include "cluster/status/cluster_health.h"
@@ -44,6 +45,24 @@ static void note_copies(const struct cluster_view *view, const struct group *g,
                                                             .sent = copy.copied_per_s,
                                                             .total = copy.written_per_s});
     }
+}
+
+static void note_divergence(const struct shard *s, const struct group *g,
+                            struct recovery_list *list)
+{
+    struct node_recovery *own = &s->node->parts[group_id(g)].recovery;
+    struct group_status status;
+    group_status(g, &status);
+    if (status.raft.diverged && !own->diverged)
+        log_event(LOG_ERROR, "replica_diverged",
+                  "partition=%u text=its leader lacks acknowledged writes that this replica has",
+                  group_id(g));
+    own->diverged = status.raft.diverged;
+    if (own->diverged)
+        recovery_list_add(list, &(struct recovery_note){.kind = RECOVERY_DIVERGED,
+                                                        .node = s->view->self,
+                                                        .partitions = 1,
+                                                        .first = group_id(g)});
 }
 
 static bool is_stuck_full(const struct shard *s)
@@ -159,6 +178,7 @@ void cluster_recovery_look(struct cluster_shard *cs)
     for (uint32_t at = 0; works && (g = groups_next(gs, &at)) != NULL;) {
         note_copies(s->view, g, &list);
         note_stall(&f, s, g, &list);
+        note_divergence(s, g, &list);
     }
     const struct quorum *q;
     for (uint32_t at = 0; works && (q = quorums_next(gs, &at)) != NULL;)

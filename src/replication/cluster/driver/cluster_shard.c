@@ -14,13 +14,13 @@
  * Who leads a partition brings its move on, stage by stage; each configuration carries the epoch of
  * the row that it was made by, so that a leader with an older picture does not go back:
  *   learn    the new ones learn; when they have caught up, the next stage is proposed. If one of
- *            them is dead, the move goes back
+ *            them is dead or can't write, the move goes back
  *   joint    the members change to the new set by joint consensus; when that is committed, the next
  *   cleanup  those who are out go; the next
  * and hands its leadership to the owner that is to lead (cluster_lead.c) when that is well.
  *
- * A replica that has stopped, or is of a former life of the directory, is replaced by a new one on
- * the same node: a move with `anew`. */
+ * A replica that has stopped, is outdated, or is of a former life of the directory, is replaced by
+ * a new one on the same node: a move with `anew`. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -36,6 +36,7 @@
 #include "cluster/state/cluster_setting.h"
 #include "cluster/view/cluster_gate.h"
 #include "cluster/view/cluster_look.h"
+#include "cluster/view/cluster_outdated.h"
 #include "group/quorums.h"
 #include "node/timing.h"
 #include "ring/slot.h"
@@ -160,7 +161,8 @@ void cluster_shard_view(struct cluster_shard *cs, struct cluster_view *view)
     if (s->id == 0 && old != NULL && cluster_state_id(old->state) != 0)
         warn_fragile(old->state, view->state);
     groups_set_timeout(s->node->groups[s->id], view->election_ms);
-    groups_set_gate(s->node->groups[s->id], !cluster_has_floor(view->state));
+    groups_set_gate(s->node->groups[s->id],
+                    view->gate | (cluster_has_floor(view->state) ? 0 : GROUPS_GATE_PARTITIONS));
     groups_set_epoch(s->node->groups[s->id], cluster_state_epoch(view->state));
     cluster_view_unref(old);
 }
@@ -384,12 +386,24 @@ static bool majority_heard(const struct cluster_shard *cs, const struct group *g
     return 2 * heard > set->count;
 }
 
+static bool is_unwritable(const void *view, uint64_t node)
+{
+    return cluster_view_unwritable(view, node);
+}
+
+/* Such a target answers, and may even catch up, but stores nothing. */
+static bool has_unwritable_target(const struct cluster_view *view, const struct ring_row *row)
+{
+    return cluster_dead_target((struct ring_dead){.is = is_unwritable, .ctx = view}, row) != 0;
+}
+
 /* The group has the members that the stage begins with, and is to get others. Those must be able to
  * go on by themselves: else nothing could be committed any more, not even who replaces the lost. */
 static void change_members(struct cluster_shard *cs, unsigned partition, const struct ring_row *row,
                            struct group *g, const struct raft_config *target)
 {
     if (row->stage == RING_JOINT && (!majority_heard(cs, g, &row->other, HEARD_US, false) ||
+                                     has_unwritable_target(cs->shard->view, row) ||
                                      cluster_heal_move_waits(cs->shard, partition) != 0))
         cluster_shard_step(cs, partition, row, RING_LEARN);
     else if (row->stage == RING_JOINT && !majority_heard(cs, g, &row->other, ANSWERED_US, true))
@@ -407,7 +421,8 @@ static void give_up_on(struct cluster_shard *cs, unsigned partition, const struc
     uint64_t match, heard_us;
     if (raft_progress(group_raft(g), ring_set_replica(&row->other, target), &match, &heard_us) ==
             0 &&
-        heard_us + GIVE_UP_US <= cs->shard->now_us &&
+        (heard_us + GIVE_UP_US <= cs->shard->now_us ||
+         has_unwritable_target(cs->shard->view, row)) &&
         majority_heard(cs, g, &row->owners, HEARD_US, true))
         cluster_shard_step(cs, partition, row, RING_SETTLED);
 }
@@ -489,8 +504,13 @@ static void look_at(struct cluster_shard *cs, unsigned partition, unsigned *inou
     }
     group_status(g, &status);
     if (status.id != own) {
-        if (status.id <= cluster_state_replica_last(view->state) && !PLANTED(driver_leftover_stays))
+        if (status.id <= cluster_state_replica_last(view->state) && !view->keeps_replicas &&
+            !PLANTED(driver_leftover_stays))
             groups_destroy(gs, partition);
+        return;
+    }
+    if (cluster_outdated_replica(view, g)) {
+        group_outdated(g);
         return;
     }
     if (status.state != GROUP_RUNNING) {

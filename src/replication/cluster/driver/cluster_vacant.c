@@ -7,8 +7,8 @@
  *              No member is one that the cluster log was rebuilt without: that state may have
  *              gone back, and call a place vacant that has the only copy.
  *   The row    It is settled, names only other nodes, and is no older than the destroyed replica.
- *   The owners A majority of them is alive. None has lost its data directory since it got its
- *              replica, and none reports damage in the partition.
+ *   The owners A majority of them is alive and can write. None has lost its data directory since it
+ *              got its replica, and none reports damage in the partition.
  *   The place  A replica has written its rows (groups_has_leftovers()). No backup reads them.
  *
  * A confirmed state may still lag. That is safe, because a replica id is never used again: a later
@@ -83,7 +83,7 @@ static bool is_given_up(const struct shard *s, const struct recovery_list *repor
         const struct cluster_member *m = cluster_state_member(view->state, r->node);
         if (m != NULL && r->id <= m->lost_below)
             return false;
-        live += cluster_look_live(view, r->node);
+        live += cluster_look_live(view, r->node) && !cluster_view_unwritable(view, r->node);
     }
     return 2 * live > row->owners.count && !may_be_healing(reports, place, &row->owners);
 }

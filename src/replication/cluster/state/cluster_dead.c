@@ -40,13 +40,14 @@ uint64_t cluster_dead_needed(const struct cluster_state *s, struct ring_dead dea
                              const struct ring_set *from, const struct ring_set *to)
 {
     static const struct ring_set none;
-    uint64_t node = first_awaited(s, dead, to, from);
+    const struct ring_dead targets = ring_dead_targets(dead);
+    uint64_t node = first_awaited(s, targets, to, from);
     if (node == 0 && cluster_state_is_quorum(s, layer))
         node = first_awaited(s, dead, from, to);
     if (node == 0 && !has_majority(s, dead, layer, from, to))
         node = first_awaited(s, dead, from, &none);
-    if (node == 0 && !has_majority(s, dead, layer, to, to))
-        node = first_awaited(s, dead, to, &none);
+    if (node == 0 && !has_majority(s, targets, layer, to, to))
+        node = first_awaited(s, targets, to, &none);
     return node;
 }
 
@@ -56,7 +57,8 @@ uint64_t cluster_dead_target(struct ring_dead dead, const struct ring_row *row)
         return 0;
     for (const struct ring_replica *r = row->other.list; r < row->other.list + row->other.count;
          r++)
-        if (ring_set_replica(&row->owners, r->node) != r->id && ring_is_dead(dead, r->node))
+        if (ring_set_replica(&row->owners, r->node) != r->id &&
+            ring_is_dead(ring_dead_targets(dead), r->node))
             return r->node;
     return 0;
 }
@@ -90,7 +92,7 @@ struct cluster_wait cluster_dead_wait(const struct cluster_state *s, struct ring
     }
     for (unsigned i = 0; i < move->added_count; i++) {
         to.list[to.count++] = (struct ring_replica){.node = move->added[i]};
-        optional &= !ring_is_dead(dead, move->added[i]) ||
+        optional &= !ring_is_dead(ring_dead_targets(dead), move->added[i]) ||
                     ring_map_member(s->map, move->added[i])->state != RING_JOINING;
     }
     uint64_t node = cluster_dead_needed(s, dead, layer, from, &to);

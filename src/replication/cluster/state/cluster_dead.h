@@ -1,6 +1,7 @@
 /* Which moves need a dead member. The state does not record that a member is dead until it is
  * removed, so the caller says which ones are. That opinion only decides what is proposed, and never
- * what a command of the cluster log does. */
+ * what a command of the cluster log does. Where a move leads, a member that can't write counts as
+ * dead. */
 #pragma once
 
 #include "cluster/state/cluster_state.h"

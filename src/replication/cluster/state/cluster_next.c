@@ -102,7 +102,7 @@ static bool add_voter(const struct cluster_state *s, struct ring_dead dead,
     const struct ring_member *members = ring_map_members(s->map, &count), *best = NULL;
     for (unsigned i = 0; i < count; i++) {
         if (members[i].state != RING_ACTIVE || cluster_nodes_has(voters, members[i].id) ||
-            ring_is_dead(dead, members[i].id))
+            ring_is_dead(ring_dead_targets(dead), members[i].id))
             continue;
         unsigned in = voters_in_zone(s, voters, members[i].zone);
         if (best == NULL || in < fewest) {
@@ -353,7 +353,7 @@ bool cluster_next_rows(const struct cluster_state *s, struct ring_dead dead, uns
     struct placement_input input = {.partitions = partitions,
                                     .replicas = ring_map_layer(map, layer)->replicas,
                                     .current = current,
-                                    .dead = dead,
+                                    .dead = ring_dead_targets(dead),
                                     .held = held};
     struct placement_report report;
     input.members = ring_map_members(map, &input.member_count);
@@ -470,7 +470,7 @@ static bool next_active(const struct next *n, struct cluster_command *c)
     const struct ring_member *members = ring_map_members(n->s->map, &count);
     for (unsigned i = 0; i < count; i++) {
         if (members[i].state != RING_JOINING || n->waits[i] ||
-            ring_is_dead(n->limits->dead, members[i].id))
+            ring_is_dead(ring_dead_targets(n->limits->dead), members[i].id))
             continue;
         c->code = CLUSTER_MARK;
         c->mark = (struct cluster_mark){

@@ -56,7 +56,8 @@ bool cluster_seed_make(struct cluster_state *s, const struct cluster_lost *named
         return false;
     ring_map_jump(s->map, CLUSTER_JUMP);
     s->replica_last += PLANTED(rebuild_log_same_ids) ? 1 : CLUSTER_JUMP;
-    cluster_ids_skip(s, !PLANTED(rebuild_log_same_ids));
+    if (!PLANTED(rebuild_log_same_ids))
+        cluster_ids_skip(s, true);
     for (struct cluster_member *m = s->members; m < s->members + s->member_count; m++) {
         struct ring_member unchanged = *ring_map_member(s->map, m->id);
         if (cluster_seed_survives(s, named, m->id))

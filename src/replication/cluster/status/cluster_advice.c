@@ -107,7 +107,7 @@ static void step_away(const struct cluster_view *view, struct cluster_health *h,
         add_step(h, node, "start node %s again: without it the cluster log has no majority", name);
     else if (has_last_copy(h, node))
         add_step(h, node, "start node %s again: it has the only whole copy of damaged rows", name);
-    else if (risk->log) /* a removal needs the cluster log */
+    else if (risk->log || view->said_removed) /* a removal needs the true cluster log */
         add_step(h, node, "start node %s again", name);
     else if (successor != 0)
         step_replace(h, node, name, cluster_look_name(view, successor));
@@ -508,6 +508,11 @@ static void steps_recovery(const struct cluster_facts *f, struct cluster_health 
             add_step(h, n->node,
                      "keep node %s: its moves wait until damaged rows have healed from its copy",
                      name);
+        else if (n->kind == RECOVERY_DIVERGED)
+            add_step(h, n->node,
+                     "export the data of node %s, and then replace it: see \"An older copy of a "
+                     "data directory\" in the manual",
+                     name);
         else if (n->kind == RECOVERY_OUTPACED)
             add_step(h, n->node,
                      "node %s copies more slowly than clients write: %scheck its link and disk, or "
@@ -531,6 +536,23 @@ static bool heals_here(const struct cluster_facts *f, const struct cluster_healt
             return true;
     }
     return false;
+}
+
+static void steps_directory(const struct cluster_facts *f, struct cluster_health *h)
+{
+    uint64_t self = cluster_view_clustered(f->view) ? f->view->self : 0;
+    if (__atomic_load_n(&f->node->renamed, __ATOMIC_RELAXED) && !node_deleted(f->node))
+        add_step(h, self,
+                 "restart this node with the new path of its data directory, which was renamed: "
+                 "data_dir_renamed in its log has that path");
+    if (self != 0 && f->view->keeps_replicas)
+        add_step(h, self,
+                 "keep this node running until it has saved the partitions that were given up: if "
+                 "its log says snapshot_failed, free some disk space");
+    if (__atomic_load_n(&f->node->has_given_up, __ATOMIC_RELAXED))
+        add_step(h, self,
+                 "export this node's snapshot *.given-up, then delete it: it may be the only copy "
+                 "of partitions that were given up. See \"Accept a loss\" in the manual");
 }
 
 static void step_damage(const struct cluster_facts *f, struct cluster_health *h)
@@ -651,6 +673,10 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
     else if (cluster_view_clustered(f->view) && f->view->removed)
         add_step(h, f->view->self,
                  "stop this node; empty its data directory before it joins again");
+    else if (cluster_view_clustered(f->view) && f->view->said_removed)
+        add_step(h, f->view->self,
+                 "keep clients away from this node, and ask the other members for their status: "
+                 "one says that it was removed");
     if (__atomic_load_n(&f->node->audit, __ATOMIC_RELAXED) != NODE_AUDIT_WELL)
         add_step(h, cluster_view_clustered(f->view) ? f->view->self : 0,
                  "see whether the disk of this node's audit-log-file is full, or hangs");
@@ -660,6 +686,7 @@ void cluster_advise(const struct cluster_facts *f, struct env *links, struct clu
         add_step(h, 0,
                  "keep this server running, as it has the only copy of the data, and save the "
                  "keys with torc export: see \"A deleted data directory\" in the manual");
+    steps_directory(f, h);
     steps_recovery(f, h);
     step_damage(f, h);
     steps_restore(f, h);

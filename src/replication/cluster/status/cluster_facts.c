@@ -269,7 +269,9 @@ bool cluster_row_led(const struct cluster_facts *f, unsigned place, const struct
     return cluster_view_quorum(f->view, place) ? led > 0 : 2 * led > row->owners.count;
 }
 
-bool cluster_row_gone(const struct cluster_facts *f, unsigned place, const struct ring_row *row)
+/* Whether no reachable owner has data of the partition. */
+static bool are_owners_gone(const struct cluster_facts *f, unsigned place,
+                            const struct ring_row *row)
 {
     bool blank = __atomic_load_n(&f->node->parts[place].blank, __ATOMIC_RELAXED) != 0;
     if (cluster_view_quorum(f->view, place) && !cluster_row_led(f, place, row))
@@ -284,6 +286,33 @@ bool cluster_row_gone(const struct cluster_facts *f, unsigned place, const struc
             return false;
     }
     return !cluster_row_acks(f, place, row, 0) || !cluster_row_led(f, place, row);
+}
+
+/* Whether that node is no owner, and has a replica all the same. After a move a strong partition's
+ * former replicas are destroyed at once. */
+static bool is_mover(const struct cluster_facts *f, unsigned place, const struct ring_row *row,
+                     uint64_t node)
+{
+    bool destroyed = row->stage == RING_CLEANUP && !cluster_view_quorum(f->view, place);
+    return !destroyed && row->stage != RING_REBUILD && ring_set_has_node(&row->other, node) &&
+           !ring_set_has_node(&row->owners, node);
+}
+
+bool cluster_row_gone(const struct cluster_facts *f, unsigned place, const struct ring_row *row)
+{
+    for (const struct ring_replica *r = row->other.list; r < row->other.list + row->other.count;
+         r++) {
+        enum cluster_reach how = cluster_look_how(f->view, r->node);
+        if ((how == CLUSTER_ALIVE || how == CLUSTER_SUSPECT) && is_mover(f, place, row, r->node))
+            return false;
+    }
+    return are_owners_gone(f, place, row);
+}
+
+bool cluster_row_abandoned(const struct cluster_facts *f, unsigned place,
+                           const struct ring_row *row)
+{
+    return is_mover(f, place, row, f->view->self) && are_owners_gone(f, place, row);
 }
 
 bool cluster_row_stuck(const struct cluster_facts *f, unsigned place, const struct ring_row *row)

@@ -330,6 +330,30 @@ static void judge_gate(const struct cluster_view *view, struct cluster_health *h
     }
 }
 
+/* Returns how many replicas have diverged. Their leaders take them for replicas that catch up, so
+ * those notes are dropped. */
+static unsigned judge_divergence(const struct cluster_view *view, struct cluster_health *h)
+{
+    struct recovery_list *all = &h->recovery;
+    unsigned count = 0;
+    for (unsigned i = all->count; i-- > 0 && all->notes[i].kind == RECOVERY_DIVERGED;) {
+        const struct recovery_note n = all->notes[i];
+        unsigned kept = 0;
+        add_reason(
+            h, "degraded",
+            "node %s has diverged in %u %s: it has acknowledged writes that the leader lacks",
+            cluster_look_name(view, n.node),
+            COUNTED((unsigned)n.partitions, "partition", "partitions"));
+        count += (unsigned)n.partitions;
+        for (unsigned j = 0; j < all->count; j++)
+            if (!recovery_is_copy(&all->notes[j]) || all->notes[j].node != n.node)
+                all->notes[kept++] = all->notes[j];
+        i -= all->count - kept;
+        all->count = kept;
+    }
+    return count;
+}
+
 static void judge_cluster(const struct cluster_facts *f, struct env *links,
                           struct cluster_health *h)
 {
@@ -356,9 +380,10 @@ static void judge_cluster(const struct cluster_facts *f, struct env *links,
     if (t->fewer > t->without_majority)
         add_reason(h, "degraded", "%u %s fewer live replicas than configured",
                    COUNTED(t->fewer, "partition has", "partitions have"));
-    if (t->late > 0)
+    unsigned diverged = judge_divergence(view, h);
+    if (t->late > diverged)
         add_reason(h, "degraded", "%u %s a replica that lacks writes: it is catching up",
-                   COUNTED(t->late, "partition has", "partitions have"));
+                   COUNTED(t->late - diverged, "partition has", "partitions have"));
     if (t->doubtful > 0)
         add_reason(h, "degraded",
                    "%u %s of MODE quorum may lack writes since a power cut, as on node %s: reads "

@@ -84,6 +84,9 @@ uint64_t cluster_leader(const struct cluster_facts *f, unsigned place, bool ours
 /* Whether the partition is not served and no reachable member has any of its data. Only the return
  * of its owners can bring it back. */
 bool cluster_row_gone(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
+/* Whether it would be gone but for a move's replicas, of which this node has one. */
+bool cluster_row_abandoned(const struct cluster_facts *f, unsigned place,
+                           const struct ring_row *row);
 /* Whether the local replica has seen no leader since it started. There is no grace period. */
 bool cluster_row_unsure(const struct cluster_facts *f, unsigned place, const struct ring_row *row);
 /* Whether this node has a replica that has been leaderless for NODE_LEADERLESS_US. */

@@ -26,6 +26,7 @@ static const struct {
     [RECOVERY_ONE_COPY] = {"one_copy", "can heal", " only from node "},
     [RECOVERY_MOVE_WAITS] = {"move_waits", "keeps", " until another copy is whole"},
     [RECOVERY_OUTPACED] = {"outpaced", "falls behind in", ""},
+    [RECOVERY_DIVERGED] = {"diverged", "has diverged in", ": it has writes that the leader lacks"},
 };
 
 const char *cluster_recovery_kind(const struct recovery_note *n)

@@ -117,7 +117,9 @@ const char *cluster_look_reach_phrase(const struct cluster_view *view, uint64_t 
         [CLUSTER_DEAD] = "is dead",
         [CLUSTER_LEFT] = "has shut down (left)",
     };
-    return phrases[cluster_look_how(view, node)];
+    enum cluster_reach how = cluster_look_how(view, node);
+    return how == CLUSTER_ALIVE && cluster_view_unwritable(view, node) ? "can't write"
+                                                                       : phrases[how];
 }
 
 const char *cluster_look_stage(unsigned ring_stage)
@@ -160,9 +162,14 @@ static bool is_dead(const void *ctx, uint64_t node)
            cluster_state_member(view->state, node) != NULL;
 }
 
+static bool takes_nothing(const void *view, uint64_t node)
+{
+    return is_dead(view, node) || cluster_view_unwritable(view, node);
+}
+
 struct ring_dead cluster_look_dead(const struct cluster_view *view)
 {
-    return (struct ring_dead){.is = is_dead, .ctx = view};
+    return (struct ring_dead){.is = is_dead, .ctx = view, .takes_nothing = takes_nothing};
 }
 
 bool cluster_look_told(const struct cluster_view *view)

@@ -105,6 +105,10 @@ struct cluster_view {
     uint64_t log_leader; /* node that leads the cluster log as far as known; 0: nobody */
     bool clock_ok;       /* the wall clock is within max-clock-skew of the majority's */
     bool removed;        /* this node was removed from the cluster: it serves nothing */
+    bool said_removed;   /* one member says so: no new node is admitted or served */
+    bool unverified;     /* as in struct cluster_peer, of this node */
+    bool keeps_replicas; /* none is destroyed: cluster/driver/cluster_return.c */
+    uint8_t gate;        /* enum groups_gate; likewise */
     uint8_t trust;       /* enum cluster_trust */
     uint8_t origin;      /* enum cluster_origin */
     bool disk_short;     /* that of any other node is */
@@ -130,6 +134,12 @@ static inline bool cluster_view_slow(const struct cluster_view *view, uint64_t n
 {
     const struct cluster_peer *peer = cluster_view_peer(view, node);
     return peer != NULL && peer->slow;
+}
+
+static inline bool cluster_view_unwritable(const struct cluster_view *view, uint64_t node)
+{
+    const struct cluster_peer *peer = cluster_view_peer(view, node);
+    return peer != NULL && peer->unwritable;
 }
 
 /* Whether data may grow in a group with these members: a majority of them are there and have room

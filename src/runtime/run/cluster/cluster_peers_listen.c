@@ -295,7 +295,7 @@ static int start_on_free_port(struct cluster_peers *p, struct peers_options *opt
 {
     struct server *server = p->server;
     struct settings *s = server->settings;
-    unsigned saved = defaults_load(server->dir.path, DEFAULTS_PEER_PORT);
+    unsigned saved = defaults_load(server->dir.pinned, DEFAULTS_PEER_PORT);
     unsigned second = defaults_peer_port(server->listeners.port);
     unsigned usual = server->defaults.is_second ? second : options->port;
     const unsigned ports[] = {saved != 0 ? saved : usual, second, 0};

@@ -209,6 +209,7 @@ int server_cluster_driver_open(struct server_cluster *sc, char error[CONFIG_ERRO
         .expect = server->peer_list.expect,
         .list_hash = server->peer_list.hash,
         .founding = sc->founding,
+        .may_be_copy = s->accept_moved_data,
         .join = s->join[0] != '\0',
         .join_at = s->join,
         .sizes_us = SIZES_US,

@@ -142,9 +142,9 @@ static void walk_run(struct work *work)
     f->open = count_files();
     f->open_max = getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : 0;
     if (server->durable) {
-        snprintf(path, sizeof(path), "%s/log", server->dir.path);
+        snprintf(path, sizeof(path), "%s/log", server->dir.pinned);
         f->log_bytes = disk_used_bytes(path, false);
-        snprintf(path, sizeof(path), "%s/rocks", server->dir.path);
+        snprintf(path, sizeof(path), "%s/rocks", server->dir.pinned);
         f->cold_bytes = disk_used_bytes(path, false);
         server_snapshot_parent(server, path);
         f->snapshot_bytes = disk_used_bytes(path, true);
@@ -233,7 +233,7 @@ static void publish(struct figures_board *b, uint64_t now_us)
     for (unsigned i = 0; i < shared->count; i++)
         f->flush_failures += atomic_load(&shared->threads[i]->flush_failures);
     f->files = b->files;
-    f->free_bytes = b->server->durable ? disk_posix_free_bytes(b->server->dir.path) : 0;
+    f->free_bytes = b->server->durable ? disk_posix_free_bytes(b->server->dir.pinned) : 0;
     f->at_us = now_us;
     pthread_mutex_lock(&b->lock);
     b->next = b->shown;

@@ -5,6 +5,7 @@
 
 #include "base/planted.h"
 #include "call/read_ahead.h"
+#include "cluster/view/cluster_outdated.h"
 #include "command/admit.h"
 #include "command/atomic/eval.h"
 #include "command/fetch.h"
@@ -721,6 +722,8 @@ static bool may_serve(const struct serve_item *i, const struct group *g)
 {
     const struct reach *r = i->batch->front->reach;
     struct machine_opened o;
+    if (unlikely(cluster_outdated_replica(r->view, g)))
+        return false;
     if (likely(i->request.partition < r->front->node->partitions))
         return true;
     uint32_t last = cluster_state_keyspace_last(r->view->state);

@@ -30,7 +30,7 @@
 #define NODES_MAX   8 /* replicas 1..7 */
 #define LOG_MAX     4096
 #define READS_MAX   4096
-#define TERMS_MAX   4096
+#define TERMS_MAX   65536
 #define HEARTBEAT   10 /* ms */
 #define ELECTION    100
 #define CHUNK_BYTES 16
@@ -755,6 +755,7 @@ static inline void start(struct cluster *c, uint64_t id, bool fresh,
         .promise_ms = n->durable.promise_ms,
         .reader = &n->reader,
         .fresh = fresh,
+        .doubts = !fresh && c->limits.links != NULL && c->limits.links->rivals != NULL,
         .term = n->durable.term,
         .vote = n->durable.vote,
         .commit = n->durable.commit,

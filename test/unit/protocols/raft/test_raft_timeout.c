@@ -214,7 +214,7 @@ static bool is_full(const struct raft_links *links, uint64_t node)
 
 static void test_full_link_delays_entries(void **state)
 {
-    static const struct raft_links links = {is_full};
+    static const struct raft_links links = {.is_full = is_full};
     struct cluster *c = cluster_new(3);
     c->quiet = true;
     c->limits.links = &links;

@@ -87,9 +87,19 @@ static void test_bad_reports(void **state)
     assert_int_equal(notes_at(node->mono_us), RECOVERY_NOTES_MAX);
 }
 
+static void test_divergence_is_no_catching_up(void **state)
+{
+    TELL(N2, 0, RECOVERY_LOG, N3, .partitions = 2, .behind = 7);
+    expect_in("CLUSTER STATUS", "node n3 catches up with 2 partitions");
+    TELL(N3, 0, RECOVERY_DIVERGED, N3, .partitions = 2);
+    expect_in("STATUS", "degraded: node n3 has diverged in 2 partitions: it has acknowledged");
+    expect_in("CLUSTER STATUS", "export the data of node n3");
+    assert_null(strstr(ask_text("CLUSTER STATUS"), "catches up"));
+}
+
 static void test_only_failing_writes_degrade_others(void **state)
 {
-    for (unsigned kind = RECOVERY_NO_COPY; kind < RECOVERY_KINDS; kind++) {
+    for (unsigned kind = RECOVERY_NO_COPY; kind < RECOVERY_DIVERGED; kind++) {
         TELL(N2, 0, kind, N2, .partitions = 1);
         expect_in("CLUSTER STATUS", HEALTH_OK);
     }
@@ -201,6 +211,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         THREE(test_copies_are_summed),
         THREE(test_outpaced_node_has_rates_and_remedy),
+        THREE(test_divergence_is_no_catching_up),
         THREE(test_bad_reports),
         THREE(test_only_failing_writes_degrade_others),
         THREE(test_remedies),
