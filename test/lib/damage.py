@@ -71,11 +71,19 @@ class Rig(Cluster):
 
         return [i for i in self.alive() if any(map(holds, self.files(i)))]
 
+    def add_table(self, i):
+        self.replies(0, [("SET", "filler%d" % number, "x") for number in range(20)])
+        self.call(i, "SAVE")
+
     def compact(self, i):
         """A compaction begins at eight overlapping files."""
         for _ in range(9):
-            self.replies(0, [("SET", "filler%d" % number, "x") for number in range(20)])
-            self.call(i, "SAVE")
+            self.add_table(i)
+
+    def end_compactions(self, i):
+        """A compaction that has read a table before it is damaged replaces it by a whole one. None runs or is due while a
+        compacted store has at most eight tables, and further tables bring the next one on."""
+        self.until("no compaction is due", lambda: len(self.files(i)) <= 8 or self.add_table(i))
 
     def expect_copies(self):
         level = "ONE" if "quorum" in self.extra else "LOCAL"
