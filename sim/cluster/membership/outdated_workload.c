@@ -323,7 +323,7 @@ static void play_all(struct run *r)
     settle(r);
 }
 
-/* The counters of lost partitions begin anew, so nothing is judged until all are set. */
+/* Lost partitions lose their counters, so the checks pause until all counters are set again. */
 static void rebuild_without_three(struct run *r)
 {
     const struct cluster_state *s;
